@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use weir_core::limit::{Now, UnixMillis};
 use weir_core::replication::TimeNotice;
-use weir_io::clock::{since_epoch, wall_clock};
-use weir_io::log::{info, warn};
+use weir_telemetry::clock::{since_epoch, wall_clock};
+use weir_telemetry::log::{info, warn};
 
 /// Reads both clocks of the node; copies agree on the start of monotonic time.
 #[derive(Clone, Copy, Debug)]

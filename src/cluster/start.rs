@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use weir_core::limit::Limiter;
 use weir_core::replica::ReplicaId;
-use weir_io::log::{info, warn};
 use weir_settings::config::{ClusterConfig, Config};
+use weir_telemetry::log::{info, warn};
 
 /// The cluster shell of one node.
 pub struct Cluster;

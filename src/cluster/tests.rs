@@ -19,8 +19,8 @@ use crate::crypto::keyring::GossipKey;
 use crate::crypto::seal::Envelope;
 use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Limiter, Outcome, SyncMode};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_io::clock::wall_clock;
 use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

@@ -38,9 +38,9 @@ use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion,
 use weir_core::replica::ReplicaId;
 use weir_core::replication::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::replication::{LeaseHealth, Replication, ReplicationConfig};
-use weir_io::clock::wall_clock;
-use weir_io::log::{error, info};
 use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::log::{error, info};
 
 /// Commands that wait for the gossip thread; people and scrapers send them.
 const COMMANDS_MAX: usize = 64;

@@ -21,14 +21,14 @@ use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_core::limit::{IdentityHasher, UnixMillis, Window};
-use weir_io::clock::since_epoch;
-use weir_io::heavy;
 use weir_io::sockets::raise_descriptor_limit;
+use weir_node::memory::deferred_drop;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
 use weir_ratelimit::RatelimitService;
 use weir_ratelimit::standalone::Standalone;
 use weir_settings::config::Config;
+use weir_telemetry::clock::since_epoch;
 
 /// How long the admin API may finish its answers once everything else has stopped.
 const ADMIN_DRAIN: Duration = Duration::from_millis(500);
@@ -97,7 +97,7 @@ impl Gateway {
         allow_connections(config.proxy.connections_max);
         let mut gateway = Self::start(config).await?;
         // Loading has left free memory, which counts toward the budget.
-        heavy::release(());
+        deferred_drop::release(());
         gateway.announce(source)?;
         gateway.reopen_log_at(reopen);
         let cluster = Arc::clone(&gateway.cluster);
@@ -115,10 +115,10 @@ impl Gateway {
         if stop == StopSignal::Terminate {
             tokio::select! {
                 () = self.retire() => {}
-                stop = signals.next() => weir_io::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
+                stop = signals.next() => weir_telemetry::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
             }
         }
-        weir_io::log::info!(signal = stop.name(), "stopping");
+        weir_telemetry::log::info!(signal = stop.name(), "stopping");
         tokio::select! {
             () = self.stop() => Ending::Drained,
             _ = signals.next() => Ending::Interrupted,
@@ -137,7 +137,7 @@ impl Gateway {
     pub(crate) async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 "no rules configured: requests are not rate limited (set `rules` or --limit)"
             );
         }
@@ -277,7 +277,7 @@ impl Gateway {
         if delay.is_zero() {
             return;
         }
-        weir_io::log::info!(
+        weir_telemetry::log::info!(
             ?delay,
             "shutting down: reporting not ready, and serving requests until the drain delay ends"
         );
@@ -299,7 +299,7 @@ impl Gateway {
         };
         let (cut_off, ()) = tokio::join!(self.proxy.stop(drain_timeout), service);
         if cut_off > 0 {
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 connections = cut_off,
                 "drain timed out; aborted in-flight requests"
             );
@@ -312,20 +312,20 @@ impl Gateway {
         }
         match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
-                weir_io::log::info!(
+                weir_telemetry::log::info!(
                     "left the cluster; peers acknowledged the final counts and token handoff"
                 );
             }
             Ok(LeaveOutcome::TimedOut) => {
-                weir_io::log::warn!(
+                weir_telemetry::log::warn!(
                     "timed out leaving the cluster: a peer did not acknowledge the final counts, or no \
                  successor accepted the tokens"
                 );
             }
-            Err(error) => weir_io::log::warn!(%error, "failed to leave the cluster gracefully"),
+            Err(error) => weir_telemetry::log::warn!(%error, "failed to leave the cluster gracefully"),
         }
         self.admin.stop(ADMIN_DRAIN).await;
-        weir_io::log::info!("stopped");
+        weir_telemetry::log::info!("stopped");
     }
 
     /// The line that says that a node listens, read by people and by programs that start it. Who wrote no file is told how
@@ -336,7 +336,7 @@ impl Gateway {
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
             lines.push_str(&banner::greeting(&config, self.addresses.admin));
         }
-        weir_io::output::print(lines).context("failed to write to standard output")
+        weir_telemetry::output::print(lines).context("failed to write to standard output")
     }
 }
 
@@ -395,7 +395,7 @@ fn start_proxy(
 /// Makes room for the connections that may be: each to a client takes one to an upstream, as a rule.
 fn allow_connections(connections_max: usize) {
     match raise_descriptor_limit() {
-        Ok(files) if files / 2 < connections_max as u64 => weir_io::log::warn!(
+        Ok(files) if files / 2 < connections_max as u64 => weir_telemetry::log::warn!(
             files,
             connections_max,
             "the open file limit is too low for `proxy.connections_max`: raise the hard limit \
@@ -403,7 +403,7 @@ fn allow_connections(connections_max: usize) {
         ),
         Ok(_) => {}
         Err(error) => {
-            weir_io::log::warn!(%error, "failed to raise the open file limit");
+            weir_telemetry::log::warn!(%error, "failed to raise the open file limit");
         }
     }
 }

@@ -58,7 +58,7 @@ impl Gateway {
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 reopen();
-                weir_io::log::info!("received SIGUSR1; reopening the access log file, if any");
+                weir_telemetry::log::info!("received SIGUSR1; reopening the access log file, if any");
             }
         });
     }
@@ -88,10 +88,10 @@ impl Gateway {
                             None => return pending().await,
                         },
                         () = &mut file_change => {
-                            weir_io::log::info!("configuration file changed; reloading");
+                            weir_telemetry::log::info!("configuration file changed; reloading");
                             break;
                         }
-                        () = asked_anew(objects.as_deref()) => weir_io::log::info!("Kubernetes resources changed; reloading"),
+                        () = asked_anew(objects.as_deref()) => weir_telemetry::log::info!("Kubernetes resources changed; reloading"),
                         _ = retries.tick(), if objects.is_some() => {
                             self.objects.iter().for_each(Followed::recheck_obstacles);
                             if !must_retry {
@@ -146,7 +146,7 @@ impl Gateway {
     fn record(&self, outcome: &Result<(), NotReloaded>) {
         let count = match outcome {
             Ok(()) => {
-                weir_io::log::info!("configuration reloaded");
+                weir_telemetry::log::info!("configuration reloaded");
                 self.observed.reloads.note_read();
                 self.observed.note_meters();
                 self.warn_of_changes();
@@ -154,7 +154,7 @@ impl Gateway {
             }
             Err(error) => {
                 for error in error.reasons() {
-                    weir_io::log::error!(%error, "configuration reload failed; keeping the previous configuration");
+                    weir_telemetry::log::error!(%error, "configuration reload failed; keeping the previous configuration");
                 }
                 &self.observed.reloads.refused
             }
@@ -169,7 +169,7 @@ impl Gateway {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
         for (rule, change) in changed {
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 rule, since = %change.at,
                 "a runtime override takes precedence over this rule's configured limits; remove it with \
                  `weir limits unset`"
@@ -203,7 +203,7 @@ impl Gateway {
             if let Some(follow) = follower {
                 follow(&shown);
             }
-            weir_io::log::set_filter(&filter);
+            weir_telemetry::log::set_filter(&filter);
             in_force.swap(Arc::new(shown)).digest()
         };
         let former = tokio::task::spawn_blocking(publish).await?;
@@ -218,7 +218,7 @@ impl Gateway {
             self.addresses.listen = listen;
         }
         if let Err(error) = told {
-            weir_io::log::warn!(%error, "failed to announce the new configuration to peers");
+            weir_telemetry::log::warn!(%error, "failed to announce the new configuration to peers");
         }
         Ok(())
     }
@@ -237,7 +237,7 @@ struct Prepared {
     shown: Shown,
     digest: String,
     credentials: Option<String>,
-    problems: Arc<Vec<weir_io::problem::Problem>>,
+    problems: Arc<Vec<weir_telemetry::problem::Problem>>,
 }
 
 impl Read {

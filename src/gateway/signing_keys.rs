@@ -6,10 +6,10 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use weir_cluster::ClusterHandle;
-use weir_io::problem::Problem;
 use weir_node::Monitor;
 use weir_proxy::ProxyMetrics;
 use weir_settings::consumers::PublishedKeys;
+use weir_telemetry::problem::Problem;
 
 /// Short enough that a URL is published to peers without further truncation.
 const URL_BYTES_MAX: usize = 200;

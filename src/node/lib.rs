@@ -1,15 +1,16 @@
 //! The part of a node that all entry points share: the proxy, the rate limit service, `weir ratelimit` and `weir-embed`.
 //!
 //! An entry point turns a request into charges, and a decision into a response. This crate owns everything in between, so that
-//! all entry points limit alike and report the same problems. It has no listener and knows nothing of HTTP.
+//! all entry points limit alike and report the same problems. It has no listener.
 //!
 //! In reading order:
 //!
 //! - [`Startup`] builds the limiter and joins the cluster, which yields a [`Node`].
 //! - [`Decider`] runs the decision sequence: pause check, decision, wait and count announcement. Start here.
 //! - [`RuleCounters`] records the outcome of each request in the [`DecisionCounts`] of its entry point.
-//! - [`Monitor`] detects problems, logs them and publishes them to peers. They are defined in [`weir_io::problem`].
+//! - [`Monitor`] detects problems, logs them and publishes them to peers. They are defined in [`weir_telemetry::problem`].
 //! - [`peers`] describes the other nodes, and [`ClusterState`] derives problems from that description.
+//! - [`http`], [`memory`] and [`secrets`] hold the HTTP conventions, memory handling and secret readers of the entry points.
 //!
 //! A request that needs no wait takes no lock and allocates nothing here.
 //!
@@ -17,9 +18,12 @@
 
 mod counts;
 mod decision;
+pub mod http;
 mod lifecycle;
+pub mod memory;
 mod monitor;
 pub mod peers;
+pub mod secrets;
 
 pub use self::counts::waits::{EndedWaits, WaitCounts};
 pub use self::counts::{DecisionCounts, DecisionTotals, DenialReading, RuleReading};
@@ -33,8 +37,8 @@ pub use lifecycle::{Node, Startup};
 
 /// The building blocks of the decision sequence.
 pub mod admission {
-    pub use weir_io::clock::wall_clock;
-    pub use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
+    pub use weir_telemetry::clock::wall_clock;
+    pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
     pub use crate::counts::waits::{ConfirmationWaits, WaitEnd, WaitLog};
     pub use crate::decision::announce::{ANNOUNCE_MAX, Announced, OnDue};

@@ -8,13 +8,13 @@ use tokio::task::{JoinSet, spawn_blocking};
 use weir_cluster::{Cluster, ClusterError, ClusterHandle, DynamicSeeds, LeaveOutcome, Member, Signals};
 use weir_core::limit::{Limiter, Rule};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_io::clock::{since_epoch, wall_clock};
-use weir_io::memory::default_budget_bytes;
-use weir_io::metrics::micros;
-use weir_io::problem::Problem;
 use weir_settings::config::Config;
+use weir_telemetry::clock::{since_epoch, wall_clock};
+use weir_telemetry::metrics::micros;
+use weir_telemetry::problem::Problem;
 
 use crate::decision::announce::{Announced, OnDue};
+use crate::memory::usage::default_budget_bytes;
 use crate::monitor::{Monitor, Sources};
 
 /// The longest wait for peers to acknowledge the final counts and the token handoff: many rounds of repair, and well below the
@@ -127,13 +127,8 @@ impl Startup {
         sources: Sources,
         start_gossip: impl FnOnce(ReplicaId, Arc<Limiter>, Signals) -> Result<ClusterHandle, ClusterError>,
     ) -> Result<Node, ClusterError> {
-        let Self {
-            replica,
-            limiter,
-            on_due,
-            signals,
-        } = self;
-        let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), signals)?;
+        let (replica, limiter) = (self.replica, self.limiter);
+        let cluster = start_gossip(replica.clone(), Arc::clone(&limiter), self.signals)?;
         let cluster = Arc::new(cluster);
         let monitor = Monitor::new(
             config,
@@ -155,7 +150,7 @@ impl Startup {
         Ok(Node {
             replica,
             limiter,
-            on_due,
+            on_due: self.on_due,
             cluster,
             monitor,
             _monitoring: monitoring,

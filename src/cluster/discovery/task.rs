@@ -13,8 +13,8 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_core::membership::View;
-use weir_io::log::{debug, info, warn};
 use weir_settings::config::Config;
+use weir_telemetry::log::{debug, info, warn};
 
 use super::dns::Names;
 use super::status::DiscoveryStatus;

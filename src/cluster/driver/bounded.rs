@@ -12,8 +12,8 @@ use weir_core::limit::{Limiter, Now, UnixMillis};
 use weir_core::membership::{ModeVersion, View};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::Replication;
-use weir_io::log::{info, warn};
 use weir_settings::config::Config;
+use weir_telemetry::log::{info, warn};
 
 /// The module that said it when people began to filter by it.
 const TARGET: &str = "weir::cluster::steward";

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
 
-use weir_io::log::{info, warn};
+use weir_telemetry::log::{info, warn};
 
 use weir_core::bounded::{Blocked, EscrowStatus, MemberStatus, PeriodStatus};
 use weir_core::limit::{Period, UnixMillis};

@@ -29,8 +29,8 @@ use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::codec::DeltaRow;
 use weir_core::replication::{ClientSync, LeaseHealth, Replication, SyncContext};
-use weir_io::log::{debug, warn};
 use weir_settings::config::KEPT_WINDOW_MIN;
+use weir_telemetry::log::{debug, warn};
 
 /// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
 /// millisecond.

@@ -11,7 +11,7 @@ use crate::{ClusterError, ClusterHandle, ClusterStatus};
 use weir_core::limit::{CapacityLoss, UnixMillis, Window};
 use weir_core::membership::{Member, Presence};
 use weir_core::replica::ReplicaId;
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// The losses that can shorten a report.
 const LOSSES: [CapacityLoss; 5] = [

@@ -31,7 +31,7 @@ use weir_core::membership::{LimitChanges, Member, ModeVersion, View};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::LeaseHealth;
-use weir_io::problem::Problem;
+use weir_telemetry::problem::Problem;
 
 /// Rows that one request for counts may name.
 const ROWS_MAX: usize = 1_000;

@@ -18,7 +18,7 @@ use chitchat::transport::{Socket, Transport as ChitchatTransport};
 use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
 use tokio::sync::mpsc;
 use weir_core::limit::{CapacityLoss, Counters};
-use weir_io::log::debug;
+use weir_telemetry::log::debug;
 
 /// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and
 /// the next round makes up for them.

@@ -6,7 +6,7 @@ use chitchat::{Chitchat, ChitchatId, NodeState};
 use std::collections::BTreeMap;
 use weir_core::membership::{Attributes, Sighting};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_io::log::debug;
+use weir_telemetry::log::debug;
 
 pub(super) fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
     let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weir_io::log::debug;
+use weir_telemetry::log::debug;
 
 use weir_core::bounded::{EstateRecord, RosterRecord};
 use weir_core::replica::ReplicaId;

@@ -25,8 +25,8 @@ use weir_core::membership::{
     Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, View,
 };
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_io::log::{debug, error, info, warn};
 use weir_settings::config::has_other_identities;
+use weir_telemetry::log::{debug, error, info, warn};
 
 /// How long chitchat knows the dead; for half of it, it tells of them. A node that hears of one begins to count anew,
 /// so where nodes restart sooner than that, nobody ever forgets anybody: digests grow, and whoever has ceased to tell is sent

@@ -10,9 +10,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use weir_core::limit::UnixMillis;
-use weir_io::clock::since_epoch;
-use weir_io::log::{info, warn};
-use weir_io::problem::Problem;
+use weir_telemetry::clock::since_epoch;
+use weir_telemetry::log::{info, warn};
+use weir_telemetry::problem::Problem;
 
 use super::SnapshotError;
 use super::clients::SavedVersions;

@@ -96,11 +96,11 @@ impl Keeper {
                 self.counts.written.fetch_add(1, Relaxed);
                 self.counts.rows.store(written.rows, Relaxed);
                 self.counts.written_at.store(now.0, Relaxed);
-                weir_io::log::debug!(%path, rows = written.rows, bytes = written.bytes, "snapshot written");
+                weir_telemetry::log::debug!(%path, rows = written.rows, bytes = written.bytes, "snapshot written");
             }
             Err(error) => {
                 self.counts.failed.fetch_add(1, Relaxed);
-                weir_io::log::error!(
+                weir_telemetry::log::error!(
                     %path, %error,
                     "failed to write snapshot; counters would be lost if all nodes restarted at once"
                 );

@@ -23,7 +23,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use weir_core::replica::ReplicaId;
-use weir_io::log::{debug, info, warn};
+use weir_telemetry::log::{debug, info, warn};
 
 /// Asked of the kernel for each direction: a burst of thousands of datagrams fits while the thread is
 /// busy. With the default of about 200 KiB, 9 % were lost at 50,000 changed keys a tick.

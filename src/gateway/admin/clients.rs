@@ -213,7 +213,7 @@ impl Observed {
             windows = self.limiter.peek(&[charge], now).windows.into_vec();
         }
         self.send_now().await;
-        weir_io::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "client counters reset");
+        weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "client counters reset");
         let view = |window: &WindowState| ResetWindowView {
             period: window.label(),
             window_end: rfc3339(window.window.end),
@@ -249,7 +249,7 @@ impl Observed {
         }
         if was_banned {
             self.send_now().await;
-            weir_io::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "ban lifted");
+            weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "ban lifted");
         }
         let mut view = UnbanView::default();
         (view.rule, view.key, view.was_banned) = (name.to_owned(), key.to_string(), was_banned);

@@ -1,7 +1,7 @@
 //! Metrics that warn of an overridden sync mode, of clients near their limit, and of unenforced concurrency limits.
 
 use weir_admin::audit::Fullest;
-use weir_io::metrics::{Metric, gauge};
+use weir_telemetry::metrics::{Metric, gauge};
 
 /// One reading.
 pub(crate) struct Standing {

@@ -30,14 +30,14 @@ use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCou
 use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
-use weir_io::clock::wall_clock;
-use weir_io::heavy::Heavy;
-use weir_io::problem::Problem;
+use weir_node::memory::deferred_drop::Heavy;
 use weir_node::peers::incarnation;
 use weir_node::{CapacityReading, LeaseReading, Monitor, peers};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit::RatelimitMetrics;
 use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::Problem;
 
 /// A change of readiness is published within this time.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use weir_core::limit::{LimitKind, Limiter, UnixMillis};
-use weir_io::clock::wall_clock;
-use weir_io::metrics::{Metric, gauge};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::metrics::{Metric, gauge};
 
 /// The shortest pause between two scans.
 const PAUSE_MIN: Duration = Duration::from_secs(1);

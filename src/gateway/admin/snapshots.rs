@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use super::node::Observed;
 use weir_admin::Refused;
 use weir_cluster::snapshot::Keeper;
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// Longest wait for the last one: a million counts take a second, and whoever stops a node gives it some ten.
 const LAST_MAX: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ impl Snapshots {
     pub(crate) async fn stop(self) {
         let last = self.keeper.save(wall_clock(), true);
         if tokio::time::timeout(LAST_MAX, last).await.is_err() {
-            weir_io::log::warn!("the final snapshot timed out; keeping the previous snapshot");
+            weir_telemetry::log::warn!("the final snapshot timed out; keeping the previous snapshot");
         }
     }
 }

@@ -9,8 +9,8 @@ use weir_admin::Completeness;
 use weir_core::limit::clients::family_id;
 use weir_core::limit::{Period, Rule, Window};
 use weir_core::replica::ReplicaId;
-use weir_io::clock::wall_clock;
-use weir_io::problem::{Problem, listed};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::{Problem, listed};
 
 /// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
 const INTERVAL: Duration = Duration::from_secs(1);

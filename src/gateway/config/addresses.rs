@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weir_io::heavy::Heavy;
+use weir_node::memory::deferred_drop::Heavy;
 use weir_settings::config::Config;
 
 /// The configuration in force, with the addresses where the node really listens.

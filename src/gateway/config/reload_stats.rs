@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_core::limit::UnixMillis;
-use weir_io::clock::wall_clock;
-use weir_io::problem::Problem;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::Problem;
 
 /// The outcomes of reloads.
 #[derive(Default)]

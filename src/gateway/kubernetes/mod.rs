@@ -28,11 +28,11 @@ use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
 use weir_core::limit::{Limiter, SyncMode};
-use weir_io::clock::wall_clock;
-use weir_io::problem::Problem;
 use weir_kubernetes::{Answer, Objects, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::Problem;
 
 /// What is known of the objects.
 pub(super) struct ClusterObjects {
@@ -152,7 +152,7 @@ impl ClusterObjects {
         self.addresses.publish(objects);
         let mut answer = self.translate(objects, options);
         for note in &answer.notes {
-            weir_io::log::warn!("{note}");
+            weir_telemetry::log::warn!("{note}");
         }
         // Nobody needs it beside the configuration that it becomes.
         if let Some(config) = answer.configuration.take()

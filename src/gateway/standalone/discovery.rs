@@ -10,8 +10,8 @@ use super::peer_service::Search;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weir_cluster::ClusterHandle;
-use weir_io::problem::Problem::PeerServiceNotFound;
 use weir_ratelimit::standalone::{PeerList, Problem, Standalone};
+use weir_telemetry::problem::Problem::PeerServiceNotFound;
 
 /// Calls before the start. While the image is first rolled out, most of them reach the old container.
 const FIRST_CALLS: usize = 16;
@@ -74,7 +74,7 @@ impl PeerServices {
             if self.verified.contains(&candidate) {
                 accepted.extend(replies);
             } else if self.search.verifies(&candidate, &replies, Some(own)) {
-                weir_io::log::info!(service = candidate, "found the peer service");
+                weir_telemetry::log::info!(service = candidate, "found the peer service");
                 self.verified.push(candidate);
                 accepted.extend(replies);
             }

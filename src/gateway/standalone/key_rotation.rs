@@ -44,7 +44,7 @@ pub(super) async fn follow(service: Arc<Standalone>, cluster: Arc<ClusterHandle>
         if keys != active {
             let lines: Vec<_> = keys.iter().map(GossipKey::to_base64).collect();
             cluster.set_keys(&Keyring::parse(&lines.join("\n")).expect("the keys are distinct and few"));
-            weir_io::log::info!(
+            weir_telemetry::log::info!(
                 keys = keys.len(),
                 "gossip keys rotated after a change of the TLS key"
             );

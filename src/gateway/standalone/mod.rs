@@ -30,9 +30,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use weir_admin::Node as _;
 use weir_cluster::crypto::keyring::GossipKey;
-use weir_io::problem::Urgency;
 use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
 use weir_settings::config::Config;
+use weir_telemetry::problem::Urgency;
 
 pub use defaults::Placement;
 
@@ -163,7 +163,7 @@ impl Gateway {
             Arc::new(Replica { node, workload }),
         );
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
-        weir_io::output::print(line).context("failed to write to standard output")
+        weir_telemetry::output::print(line).context("failed to write to standard output")
     }
 
     /// Reloads the node with `config` and the rules of each update.

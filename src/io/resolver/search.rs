@@ -13,7 +13,7 @@ use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::Name;
 
 use super::Guise;
-use super::guise::Disguised;
+use super::cache_bypass::Disguised;
 use super::system::{Dns, System};
 use super::{Patience, Unresolved};
 

@@ -26,9 +26,11 @@ impl BanLog {
             let is_public = |part: &CountBy| matches!(part, CountBy::Ip | CountBy::Consumer);
             let client = limiter.names().name(key);
             let client = client.filter(|_| rule.count_by.parts().iter().all(is_public));
-            weir_io::log::info!(rule = rule.name, client, %key, %until, "client banned");
+            weir_telemetry::log::info!(rule = rule.name, client, %key, %until, "client banned");
         } else if count == LINES_PER_MINUTE_MAX + 1 {
-            weir_io::log::warn!("too many bans to log in this minute; list them with `weir limits bans`");
+            weir_telemetry::log::warn!(
+                "too many bans to log in this minute; list them with `weir limits bans`"
+            );
         }
     }
 

@@ -1,4 +1,10 @@
 //! Counts the decisions of an entry point, in total and for each rule.
+//!
+//! - `rules`: records the outcome of a request.
+//! - `sharded`: counters that are sharded by worker.
+//! - `denials`, `waits`: denials by reason, and waits.
+//! - `ban_log`: logs bans.
+//! - `unenforced`: concurrency limits that an entry point cannot enforce.
 
 mod ban_log;
 mod denials;
@@ -7,7 +13,7 @@ pub(crate) mod sharded;
 mod unenforced;
 pub(crate) mod waits;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,15 +23,13 @@ use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
 use ban_log::BanLog;
 use rules::RuleCounters;
-use weir_core::limit::{
-    Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, UnixMillis, WindowState,
-};
-use weir_io::clock::wall_clock;
-use weir_io::problem::NOTICE;
+use weir_core::limit::{Decision, DenialReason, Limiter, Outcome, Rules, UnixMillis};
 use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::NOTICE;
 
 pub use self::denials::DenialReading;
-pub use sharded::{Tallies, Tally};
+use self::sharded::{Tallies, Tally};
 
 /// The counters of one entry point. They outlive reloads, except for those of removed rules.
 pub struct DecisionCounts {
@@ -160,18 +164,11 @@ impl DecisionCounts {
     /// Adds the counts of each rule to `readings`. The hidden rules for limits that come with a request are left out.
     pub(crate) fn add_to(&self, readings: &mut BTreeMap<String, RuleReading>) {
         let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
-        for (rule, count) in self
-            .admitted_by_rule()
-            .into_iter()
-            .filter(|(rule, _)| is_visible(rule))
-        {
+        let (admitted, denials) = (self.admitted_by_rule(), self.denials());
+        for (rule, count) in admitted.into_iter().filter(|(rule, _)| is_visible(rule)) {
             *readings.entry(rule).or_default().admitted.get_or_insert(0) += count;
         }
-        for denial in self
-            .denials()
-            .into_iter()
-            .filter(|denial| is_visible(&denial.rule))
-        {
+        for denial in denials.into_iter().filter(|denial| is_visible(&denial.rule)) {
             let reading = readings.entry(denial.rule).or_default();
             match denial.reason {
                 Some(reason) => *reading.denied.entry(reason.label()).or_default() += denial.count,
@@ -196,8 +193,7 @@ impl fmt::Debug for DecisionCounts {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::limit::Significance;
-    use weir_core::limit::{Rule, SyncMode};
+    use weir_core::limit::{Rule, Significance, SyncMode};
 
     use super::*;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Records the outcome of each request under the rules of one configuration generation.
 
 use crate::counts::DecisionCounts;
 use crate::counts::sharded::Tally;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use weir_core::limit::{Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, WindowState};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// The counters of an entry point for one configuration generation, with its rules resolved by place.
 pub struct RuleCounters {
@@ -102,7 +102,7 @@ impl RuleCounters {
         if let Some(rule) = self.rules.get(place)
             && self.counts.denials.shadowed(&rule.name, wall_clock())
         {
-            weir_io::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
+            weir_telemetry::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use weir_io::metrics::{HistogramReading, LATENCY_BUCKETS, bucket_of, micros};
+use weir_telemetry::metrics::{HistogramReading, LATENCY_BUCKETS, bucket_of, micros};
 
 /// The outcome of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

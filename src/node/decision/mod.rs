@@ -6,7 +6,8 @@
 //! 4. **Announcement.** If a count is now due, replication is woken, and the response waits until it is sent (`announce`).
 //!
 //! [`Decider::attempt`] runs steps 1 and 2 if they need no wait, and [`Decider::finish`] runs the rest up to step 3. The caller
-//! starts step 4 with [`Decider::announce`], because the proxy overlaps it with the upstream request.
+//! starts step 4 with [`Decider::announce`], because the proxy overlaps it with the upstream request. `slots` holds the
+//! concurrency slots of an admitted request.
 
 pub(crate) mod announce;
 pub(crate) mod pause;
@@ -23,8 +24,8 @@ use self::wait::Rights;
 use crate::counts::DecisionCounts;
 use crate::counts::rules::RuleCounters;
 use weir_core::limit::{Admission, Charge, Decision, Due, Limiter, UnixMillis};
-use weir_io::clock::wall_clock;
 use weir_settings::config::{BoundedConfig, Config};
+use weir_telemetry::clock::wall_clock;
 
 pub use self::announce::Announcement;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use weir_core::limit::{Charge, Limiter};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 use super::announce::OnDue;
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use weir_core::limit::{
     Admission, AdmissionEnd, Charge, Decision, Limiter, Now, Outcome, UnixMillis, WaitLimits,
 };
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 use super::announce::OnDue;
 use super::slots::Slots;

@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use weir_core::limit::{CapacityLoss, DenialReason, Limiter, UnixMillis};
-use weir_io::metrics::{Metric, counter, gauge};
-use weir_io::problem::{Problem, Problems, listed};
+use weir_telemetry::metrics::{Metric, counter, gauge};
+use weir_telemetry::problem::{Problem, Problems, listed};
 
 use crate::counts::DecisionCounts;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use weir_core::limit::UnixMillis;
 use weir_core::limit::clients::{Answer, Question};
-use weir_io::clock::wall_clock;
-use weir_io::problem::{Problem, listed};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::{Problem, listed};
 
 use super::Monitor;
 

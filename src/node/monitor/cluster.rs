@@ -7,8 +7,8 @@ use weir_cluster::{ClusterHandle, Member};
 use weir_core::limit::{Limiter, Period, Rule, RuleId, Rules, SyncMode};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::AuditReading;
-use weir_io::problem::{Problem, listed};
 use weir_settings::config::has_other_identities;
+use weir_telemetry::problem::{Problem, listed};
 
 use crate::peers::{self, Incarnation, NodeState, NodeView};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::{LeaseHealth, LeaseIncident, LinkState, lease_incidents};
-use weir_io::metrics::{Metric, counter, gauge};
-use weir_io::problem::{Degradation, Problem, listed};
+use weir_telemetry::metrics::{Metric, counter, gauge};
+use weir_telemetry::problem::{Degradation, Problem, listed};
 
 /// One reading of the state of burst protection.
 pub struct LeaseReading {

@@ -1,4 +1,9 @@
 //! Detects the problems of a node, logs them, and publishes them to its peers.
+//!
+//! - `cluster`, `split_cluster`: problems in the view of the cluster.
+//! - `leases`: the state of burst protection.
+//! - `capacity`: losses for lack of room.
+//! - `clients`: surveys, and client overrides that are not enforced.
 
 mod capacity;
 mod clients;
@@ -17,11 +22,11 @@ use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replica::ReplicaId;
-use weir_io::clock::wall_clock;
-use weir_io::metrics::{Metric, gauge};
-use weir_io::problem;
-use weir_io::problem::{Problem, Problems, listed};
 use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::metrics::{Metric, gauge};
+use weir_telemetry::problem;
+use weir_telemetry::problem::{Problem, Problems, listed};
 
 pub use self::capacity::CapacityReading;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};

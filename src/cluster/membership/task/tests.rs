@@ -12,17 +12,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
-use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
-use weir_core::replica::Generation;
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport};
+use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use weir_core::replica::Generation;
 
-use weir_core::limit::{Significance, Charge, Hits, KeyHash, Now, Outcome, Rule, UnixMillis};
+use weir_core::limit::{Charge, Hits, KeyHash, Now, Outcome, Rule, Significance, UnixMillis};
 use weir_core::replication::{Replication, ReplicationConfig};
 
 use super::*;

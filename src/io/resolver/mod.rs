@@ -2,13 +2,19 @@
 //! candidate at each name server, in order.
 //!
 //! Nothing is cached here; callers decide when to repeat a lookup. [`Guise`] bypasses the caches of name servers.
+//!
+//! - `lookup`: options and results.
+//! - `system`, `hosts`: the system's resolver files.
+//! - `search`: the order of names and name servers.
+//! - `srv`: SRV records.
+//! - `cache_bypass`: queries that miss a name server's cache.
 
 #![expect(
     clippy::disallowed_methods,
     reason = "a shell: records expire by a real clock"
 )]
 
-mod guise;
+mod cache_bypass;
 mod hosts;
 mod lookup;
 mod search;
@@ -55,7 +61,7 @@ impl NameServers {
         self.resolver_in(Guise::default())
     }
 
-    /// Returns a resolver that sets the query flags of `guise`.
+    /// Returns a resolver that sets the query flags of `cache_bypass`.
     pub fn resolver_in(&mut self, guise: Guise) -> Resolver {
         if self.system.take_if(|system| system.has_changed()).is_some() {
             self.resolvers.clear();

@@ -1,4 +1,4 @@
-//! Questions that a cache takes for other ones than it has answered.
+//! Varies the flags of a query, so that a name server's cache does not answer it.
 //!
 //! CoreDNS keeps an answer by the name in lower case, the type, and two flags of the question that are about DNSSEC: DO
 //! (RFC 3225) and CD (RFC 4035, section 3.2.2). So neither another spelling nor another port gets past what it has kept,

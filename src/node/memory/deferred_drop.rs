@@ -1,4 +1,4 @@
-//! Values that take long to free, such as a configuration with a hundred thousand consumers.
+//! Frees large values, such as a configuration with a hundred thousand consumers, on another thread.
 
 use std::ops::Deref;
 use std::sync::Arc;

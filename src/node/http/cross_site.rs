@@ -1,4 +1,4 @@
-//! Whether a web page had a browser make a request, for ports that trust whoever reaches them.
+//! Detects the requests that a web page made a browser send, for ports without authentication.
 //!
 //! A browser reaches what its machine does, and a page of any site can have it send some requests without asking first: GETs,
 //! and POSTs of plain types (Fetch, "CORS-safelisted"). It cannot hide that:

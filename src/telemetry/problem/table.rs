@@ -148,6 +148,13 @@ pub enum Problem {
     ProxyNotTrusted { address: String },
 }
 
+/// A row of the table: a [`Finding`] whose description is a format string.
+macro_rules! finding {
+    ($urgency:expr, $code:literal, $problem:literal, $remedy:expr $(,)?) => {
+        Finding::new($urgency, $code, format!($problem), $remedy)
+    };
+}
+
 impl Problem {
     /// Returns the stable name for scripts and metrics.
     #[must_use]
@@ -165,30 +172,28 @@ impl Problem {
                 silence_ms,
                 has_share,
             } => node_silent(node, address.as_deref(), *silence_ms, *has_share),
-            Self::NodeGivenUp { node } => Finding::new(
+            Self::NodeGivenUp { node } => finding!(
                 Note,
                 "node-given-up",
-                format!("{node} is unreachable and was removed from the roster"),
+                "{node} is unreachable and was removed from the roster",
                 "no action needed if it has stopped; this finding clears after 10 minutes",
             ),
-            Self::Alone => Finding::new(
+            Self::Alone => finding!(
                 Now,
                 "alone",
-                format!("{nodes} has no live peers and enforces limits on its own"),
+                "{nodes} has no live peers and enforces limits on its own",
                 "check that the other nodes are running, use the same `cluster.id` and gossip key, and are reachable over UDP",
             ),
-            Self::GossipRejected => Finding::new(
+            Self::GossipRejected => finding!(
                 Now,
                 "gossip-rejected",
-                format!("nodes with another gossip key or cluster ID contact {nodes}, and count separately"),
+                "nodes with another gossip key or cluster ID contact {nodes}, and count separately",
                 "give all nodes the same gossip key and `cluster.id`",
             ),
-            Self::DuplicateNodeId => Finding::new(
+            Self::DuplicateNodeId => finding!(
                 Now,
                 "duplicate-node-id",
-                format!(
-                    "a newer process has the same node ID as {nodes}, so peers ignore the counts of the older one"
-                ),
+                "a newer process has the same node ID as {nodes}, so peers ignore the counts of the older one",
                 "give each process its own node ID",
             ),
             Self::ConfigurationDiffers { peers } => Finding::new(
@@ -200,12 +205,10 @@ impl Problem {
                 ),
                 "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
             ),
-            Self::CredentialsDiffer { peers } => Finding::new(
+            Self::CredentialsDiffer { peers } => finding!(
                 Soon,
                 "credentials-differ",
-                format!(
-                    "consumers or credentials differ between {nodes} and {peers}: a revoked key or password may still work on some nodes"
-                ),
+                "consumers or credentials differ between {nodes} and {peers}: a revoked key or password may still work on some nodes",
                 "deploy the same configuration, consumers file and secrets to all nodes and reload each (SIGHUP); changed environment variables need a restart",
             ),
             Self::ClocksDiffer { peer, offset_ms } => Finding::new(
@@ -218,128 +221,106 @@ impl Problem {
                 ),
                 "synchronize both clocks with NTP",
             ),
-            Self::ModesDiffer { peers, mode } => Finding::new(
+            Self::ModesDiffer { peers, mode } => finding!(
                 Soon,
                 "modes-differ",
-                format!("the sync mode on {peers} is not {mode}"),
+                "the sync mode on {peers} is not {mode}",
                 format!("mode changes propagate within seconds; if this persists, run `weir mode {mode}`"),
             ),
-            Self::NameNotFound { name, why } => Finding::new(
+            Self::NameNotFound { name, why } => finding!(
                 Soon,
                 "name-not-found",
-                format!("failed to resolve peer discovery name {name}: {why}"),
+                "failed to resolve peer discovery name {name}: {why}",
                 "fix the DNS record, or correct `cluster.seeds` and `cluster.dns`",
             ),
-            Self::MemberMissing { missing, members } => Finding::new(
+            Self::MemberMissing { missing, members } => finding!(
                 Now,
                 "member-missing",
-                format!(
-                    "{missing} of {members} roster members are missing, so their share of bounded mode limits is unavailable"
-                ),
+                "{missing} of {members} roster members are missing, so their share of bounded mode limits is unavailable",
                 "list them with `weir roster`; start them, or remove them with `weir roster forget NODE` before restarting any other node",
             ),
             Self::LimitExceeded {
                 rule,
                 period,
                 percent,
-            } => Finding::new(
+            } => finding!(
                 Soon,
                 "limit-exceeded",
-                format!(
-                    "rule {rule} exceeded its limit by {percent}% in the last completed window ({period})"
-                ),
+                "rule {rule} exceeded its limit by {percent}% in the last completed window ({period})",
                 "check for network partitions; use bounded mode if the limit must never be exceeded",
             ),
 
             Self::BurstProtectionDegraded { reason, peers } => reason.finding(nodes, peers),
-            Self::Stalled => Finding::new(
+            Self::Stalled => finding!(
                 Note,
                 "burst-protection-stalled",
-                format!(
-                    "bursts can exceed limits: {nodes} stalled within the last minute, while peers waited for an answer"
-                ),
+                "bursts can exceed limits: {nodes} stalled within the last minute, while peers waited for an answer",
                 "check for CPU throttling, swapping and virtual machine pauses",
             ),
-            Self::Lagging => Finding::new(
+            Self::Lagging => finding!(
                 Note,
                 "burst-protection-lagging",
-                format!(
-                    "bursts can exceed limits: {nodes} fell behind the gossip traffic within the last minute"
-                ),
+                "bursts can exceed limits: {nodes} fell behind the gossip traffic within the last minute",
                 "raise or remove the CPU limit",
             ),
-            Self::Takeover { peer } => Finding::new(
+            Self::Takeover { peer } => finding!(
                 Note,
                 "burst-protection-takeover",
-                format!(
-                    "limits may have been exceeded: {nodes} continued without {peer} within the last minute, because it did not answer"
-                ),
+                "limits may have been exceeded: {nodes} continued without {peer} within the last minute, because it did not answer",
                 "if that node has not crashed or stalled, check the network between the nodes",
             ),
-            Self::PeersHaveOldLeases { peers } => Finding::new(
+            Self::PeersHaveOldLeases { peers } => finding!(
                 Note,
                 "burst-protection-old-version",
-                format!(
-                    "version 0.3.0 runs on {peers}, so bursts can exceed limits while a node is slow or the cluster changes size"
-                ),
+                "version 0.3.0 runs on {peers}, so bursts can exceed limits while a node is slow or the cluster changes size",
                 "finish the upgrade",
             ),
-            Self::ClientLimitsNotEnforced { rules } => Finding::new(
+            Self::ClientLimitsNotEnforced { rules } => finding!(
                 Now,
                 "client-limits-not-enforced",
-                format!(
-                    "per-client limits of rule {rules} have no effect on {nodes}: the rule is in bounded mode, or no longer has a limit of that period"
-                ),
+                "per-client limits of rule {rules} have no effect on {nodes}: the rule is in bounded mode, or no longer has a limit of that period",
                 "list them with `weir limits clients`, and set them again or remove them",
             ),
-            Self::PeersIgnoreClients { peers } => Finding::new(
+            Self::PeersIgnoreClients { peers } => finding!(
                 Now,
                 "peers-ignore-clients",
-                format!("the version of {peers} ignores per-client limits, operator bans and usage reports"),
+                "the version of {peers} ignores per-client limits, operator bans and usage reports",
                 "finish the upgrade",
             ),
-            Self::ConcurrencyNotEnforced { rules } => Finding::new(
+            Self::ConcurrencyNotEnforced { rules } => finding!(
                 Now,
                 "concurrency-not-enforced",
-                format!(
-                    "requests on {nodes} do not count toward the concurrency limit of rule {rules}: forward auth, the rate limit service and `check` of embedded nodes hold no slots"
-                ),
+                "requests on {nodes} do not count toward the concurrency limit of rule {rules}: forward auth, the rate limit service and `check` of embedded nodes hold no slots",
                 "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
             ),
-            Self::ForwardAuthIncomplete { why } => Finding::new(
+            Self::ForwardAuthIncomplete { why } => finding!(
                 Soon,
                 "forward-auth-incomplete",
-                format!("a limit on {nodes} is not enforced as written: {why}"),
+                "a limit on {nodes} is not enforced as written: {why}",
                 "run `weir check` for all such limits and their remedies",
             ),
-            Self::CheckIncomplete { why } => Finding::new(
+            Self::CheckIncomplete { why } => finding!(
                 Soon,
                 "check-incomplete",
-                format!("the rate limit service on {nodes} cannot apply {why}"),
+                "the rate limit service on {nodes} cannot apply {why}",
                 "send `ip`, `consumer`, `hits` or `queue` with the check, or use a `forward_auth` listener, which sees the whole request; for descriptors, run `weir check`; this finding clears 5 minutes after the last such check",
             ),
-            Self::CheckWithoutKey { rule } => Finding::new(
+            Self::CheckWithoutKey { rule } => finding!(
                 Now,
                 "check-without-key",
-                format!(
-                    "checks of rule {rule} on {nodes} have no key and no `ip`, so their clients share one counter"
-                ),
+                "checks of rule {rule} on {nodes} have no key and no `ip`, so their clients share one counter",
                 "send `X-Weir-Key` and `ip`, set the rule's `missing` to `skip` or `deny`, or use a `forward_auth` listener; this finding clears 5 minutes after the last such check",
             ),
-            Self::CostUnreadable { rules } => Finding::new(
+            Self::CostUnreadable { rules } => finding!(
                 Soon,
                 "cost-unreadable",
-                format!(
-                    "responses on {nodes} had no readable cost for rule {rules}, so their requests were charged an estimate"
-                ),
+                "responses on {nodes} had no readable cost for rule {rules}, so their requests were charged an estimate",
                 "see the reason in `weir_rule_cost_estimates_total`; set `llm: on` on the route, restrict `hits.usage` to inference routes, or send a whole number in `hits.response_header`; this finding clears 5 minutes after the last such response",
             ),
-            Self::PriceMissing { models } => Finding::new(
+            Self::PriceMissing { models } => finding!(
                 Soon,
                 "price-missing",
-                format!(
-                    "model {models} has no price of its own on {nodes}, so it was charged the price of a prefix, or the highest price"
-                ),
+                "model {models} has no price of its own on {nodes}, so it was charged the price of a prefix, or the highest price",
                 "add the model to `hits.prices`, or end a prefix with `*` if it covers the model; `weir_rule_price_fallbacks_total` shows the rule; this finding clears 5 minutes after the last such response",
             ),
 
@@ -361,83 +342,65 @@ impl Problem {
                 ),
                 "increase `limits.max_keys` and the memory limit, or count by a value that clients cannot invent; the effect ends with the window",
             ),
-            Self::TableExceedsMemory { max_keys, fitting } => Finding::new(
+            Self::TableExceedsMemory { max_keys, fitting } => finding!(
                 Soon,
                 "table-exceeds-memory",
-                format!(
-                    "{max_keys} counters (`limits.max_keys`) do not fit the memory budget of {nodes}, so a crowd of clients can exhaust its memory"
-                ),
+                "{max_keys} counters (`limits.max_keys`) do not fit the memory budget of {nodes}, so a crowd of clients can exhaust its memory",
                 format!("raise the memory limit or set `limits.max_keys` to {fitting}, and restart"),
             ),
-            Self::TooManyWindows => Finding::new(
+            Self::TooManyWindows => finding!(
                 Now,
                 "too-many-windows",
-                format!(
-                    "too many windows are in use on {nodes}, so requests were denied or counts of peers ignored"
-                ),
+                "too many windows are in use on {nodes}, so requests were denied or counts of peers ignored",
                 "use fewer rules with windows below ten seconds, or move rules to another cluster",
             ),
-            Self::CountSaturated => Finding::new(
+            Self::CountSaturated => finding!(
                 Now,
                 "count-saturated",
-                format!(
-                    "a client is denied below its limit on {nodes}: its hits, including refunded ones, have reached 2^40"
-                ),
+                "a client is denied below its limit on {nodes}: its hits, including refunded ones, have reached 2^40",
                 "reset the client with `weir limits reset`; count in larger units, or use a shorter window",
             ),
-            Self::TooManyReplicas => Finding::new(
+            Self::TooManyReplicas => finding!(
                 Now,
                 "too-many-replicas",
-                format!(
-                    "more than 30,720 former processes have counts in current windows, so {nodes} ignores some and clients can exceed their limits"
-                ),
+                "more than 30,720 former processes have counts in current windows, so {nodes} ignores some and clients can exceed their limits",
                 "restart nodes less often, or use shorter windows; the effect ends with the longest window",
             ),
-            Self::TooManyMembers => Finding::new(
+            Self::TooManyMembers => finding!(
                 Now,
                 "too-many-members",
-                format!(
-                    "the member list of {nodes} is full, so some nodes are ignored and enforce limits separately"
-                ),
+                "the member list of {nodes} is full, so some nodes are ignored and enforce limits separately",
                 "use fewer nodes or shorter node IDs, replace fewer nodes at once, or split the cluster",
             ),
-            Self::SendQueueFull => Finding::new(
+            Self::SendQueueFull => finding!(
                 Now,
                 "send-queue-full",
-                format!("{nodes} cannot send counts as fast as they change, so peers learn of them late"),
+                "{nodes} cannot send counts as fast as they change, so peers learn of them late",
                 "give the node more CPU or network bandwidth, or split the cluster",
             ),
-            Self::BansDropped => Finding::new(
+            Self::BansDropped => finding!(
                 Now,
                 "bans-dropped",
-                format!(
-                    "some clients were not banned because the counter table on {nodes} has no room for more bans"
-                ),
+                "some clients were not banned because the counter table on {nodes} has no room for more bans",
                 "increase `limits.max_keys`, or shorten `ban.for`; this finding clears 5 minutes after the last dropped ban",
             ),
-            Self::KeysOverflow { rules } => Finding::new(
+            Self::KeysOverflow { rules } => finding!(
                 Now,
                 "keys-overflow",
-                format!(
-                    "requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys"
-                ),
+                "requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys",
                 "increase `limits.max_keys`; this finding clears 5 minutes after the last such denial",
             ),
-            Self::BucketsDropped => Finding::new(
+            Self::BucketsDropped => finding!(
                 Now,
                 "buckets-dropped",
-                format!(
-                    "some token buckets may have refilled early because {nodes} had no room for their levels"
-                ),
+                "some token buckets may have refilled early because {nodes} had no room for their levels",
                 "increase `limits.max_keys`; this finding clears 5 minutes after the last dropped level",
             ),
 
-            Self::ReloadRefused { why } => Finding::new(
+            Self::ReloadRefused { why } => finding!(
                 Soon,
                 "reload-refused",
-                format!(
-                    "configuration reload failed on {nodes}; the previous configuration is still active: {why}"
-                ),
+                "configuration reload failed on {nodes}; the previous configuration is still active: {why}",
                 "fix the configuration and reload before any node restarts; the node's log lists all errors",
             ),
             Self::Service { condition, detail } => {
@@ -450,94 +413,82 @@ impl Problem {
                     remedy,
                 )
             }
-            Self::PeerServiceNotFound { why } => Finding::new(
+            Self::PeerServiceNotFound { why } => finding!(
                 Soon,
                 "peer-service-not-found",
-                format!(
-                    "{nodes} cannot discover other replicas, so each replica admits the whole limit ({why})"
-                ),
+                "{nodes} cannot discover other replicas, so each replica admits the whole limit ({why})",
                 "set WEIR_PEER_SERVICE=NAME:PORT to the Service of the gRPC port, or WEIR_DNS to a headless Service; for a single \
                  replica, set WEIR_PEER_SERVICE=off",
             ),
 
-            Self::SnapshotWriteFailed { why } => Finding::new(
+            Self::SnapshotWriteFailed { why } => finding!(
                 Soon,
                 "snapshot-write-failed",
-                format!(
-                    "{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}"
-                ),
+                "{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}",
                 "check the free space and the permissions of the directory of `limits.snapshot.path`",
             ),
-            Self::SnapshotUnreadable { file, why } => Finding::new(
+            Self::SnapshotUnreadable { file, why } => finding!(
                 Soon,
                 "snapshot-unreadable",
-                format!("{nodes} started without the quotas, usage or bans in {file}: {why}"),
+                "{nodes} started without the quotas, usage or bans in {file}: {why}",
                 "if `cluster.id` or the identity secret is wrong, correct it and restart, which loads the file; otherwise \
                  remove the `*.unreadable-*` files",
             ),
 
-            Self::PolicyNotEnforced { name, why } => Finding::new(
+            Self::PolicyNotEnforced { name, why } => finding!(
                 Soon,
                 "policy-not-enforced",
-                format!("a limit or access rule is not enforced as written in {name}: {why}"),
+                "a limit or access rule is not enforced as written in {name}: {why}",
                 "fix the resource; `kubectl describe` shows its problems, and the log lists all affected resources",
             ),
-            Self::KubernetesForbidden { name } => Finding::new(
+            Self::KubernetesForbidden { name } => finding!(
                 Now,
                 "kubernetes-forbidden",
-                format!(
-                    "{nodes} may not list or watch {name}: changes are not applied, and new pods do not become ready"
-                ),
+                "{nodes} may not list or watch {name}: changes are not applied, and new pods do not become ready",
                 "grant the service account the RBAC verbs `list` and `watch` on these resources",
             ),
 
-            Self::CertificateRefused => Finding::new(
+            Self::CertificateRefused => finding!(
                 Soon,
                 "certificate-refused",
-                format!("certificate reload failed on {nodes}; the previous certificates are still active"),
+                "certificate reload failed on {nodes}; the previous certificates are still active",
                 "run `weir check` on the affected nodes to see the error",
             ),
-            Self::UpstreamFails { name, why } => Finding::new(
+            Self::UpstreamFails { name, why } => finding!(
                 Now,
                 "upstream-fails",
-                format!("requests from {nodes} to upstream {name} are failing: {why}"),
+                "requests from {nodes} to upstream {name} are failing: {why}",
                 "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
                  gets a response, or after a minute without requests",
             ),
-            Self::SigningKeysMissing { url, why } => Finding::new(
+            Self::SigningKeysMissing { url, why } => finding!(
                 Now,
                 "signing-keys-missing",
-                format!(
-                    "tokens get 503 on {nodes}, because the signing keys at {url} cannot be fetched: {why}"
-                ),
+                "tokens get 503 on {nodes}, because the signing keys at {url} cannot be fetched: {why}",
                 "check the URL, its CA and `HTTPS_PROXY`; do not restart nodes that still have the keys",
             ),
-            Self::SigningKeysStale { url, why } => Finding::new(
+            Self::SigningKeysStale { url, why } => finding!(
                 Soon,
                 "signing-keys-stale",
-                format!("the signing keys at {url} cannot be refreshed on {nodes}: {why}"),
+                "the signing keys at {url} cannot be refreshed on {nodes}: {why}",
                 "check the issuer; cached keys remain in use until the node restarts",
             ),
-            Self::RuleEvadable { why } => Finding::new(
+            Self::RuleEvadable { why } => finding!(
                 Note,
                 "rule-evadable",
-                format!("a limit or access rule on {nodes} may not work as intended: {why}"),
+                "a limit or access rule on {nodes} may not work as intended: {why}",
                 "run `weir check` for all warnings and their remedies",
             ),
-            Self::ProxyNotTrusted { address } => Finding::new(
+            Self::ProxyNotTrusted { address } => finding!(
                 Soon,
                 "proxy-not-trusted",
-                format!(
-                    "{address} forwards requests to {nodes} but is not a trusted proxy, so IP limits and allowlists treat all of its clients as one"
-                ),
+                "{address} forwards requests to {nodes} but is not a trusted proxy, so IP limits and allowlists treat all of its clients as one",
                 "if it is your load balancer or CDN, add its address range to `proxy.trusted_proxies` (--trusted-proxy)",
             ),
-            Self::MemoryPressure => Finding::new(
+            Self::MemoryPressure => finding!(
                 Now,
                 "memory-pressure",
-                format!(
-                    "requests were rejected or connections closed on {nodes} to stay within the memory budget"
-                ),
+                "requests were rejected or connections closed on {nodes} to stay within the memory budget",
                 "raise the memory limit or `proxy.memory_bytes_max`, or add nodes; this finding clears 5 minutes after the last rejection",
             ),
         }
@@ -562,12 +513,10 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
     };
     let silence = silence_ms.map(|ms| format!(" for {}", lasting(Duration::from_millis(ms))));
     let (silence, address) = (silence.unwrap_or_default(), address.unwrap_or("its gossip port"));
-    Finding::new(
+    finding!(
         Now,
         "node-silent",
-        format!(
-            "{node} has been unreachable{silence}: it is down, or partitioned from this node and {effect}"
-        ),
+        "{node} has been unreachable{silence}: it is down, or partitioned from this node and {effect}",
         format!("start it, or allow UDP traffic to {address}; if it is decommissioned, {if_gone}"),
     )
 }

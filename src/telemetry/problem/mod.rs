@@ -3,6 +3,12 @@
 //! A [`Problem`] appears in `weir status` on every node, in the log, in the metric `weir_problems`, and in `problems()` of an
 //! embedded node.
 //!
+//! - `table`: every problem, with its description and remedy.
+//! - `burst_protection`, `service`: the details of two groups of problems.
+//! - `finding`: the description for an operator.
+//! - `registry`: the current problems of one part of a node.
+//! - `wire`: the form in which peers get them.
+//!
 //! # Adding a problem
 //! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`.
 //! 2. Raise it in one of these ways:

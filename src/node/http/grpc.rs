@@ -1,4 +1,4 @@
-//! How gRPC clients are told of a refusal: by a status of their own, in a response that is all trailers.
+//! Error responses for gRPC clients, with a gRPC status in a response that has only trailers.
 //!
 //! gRPC over HTTP/2, "Responses": a server that refuses answers 200 with `Trailers-Only`, one header block
 //! that carries `grpc-status` and `grpc-message`; HTTP's own status is for proxies that know no gRPC.

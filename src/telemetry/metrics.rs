@@ -1,4 +1,4 @@
-//! What a metric is: its name, its kind, its labels, its meaning and where its samples come from, said once.
+//! Declares each metric once: its name, kind, labels, description and the source of its samples.
 //!
 //! A part of a node describes what it counts by a table of [`Metric`]s of itself. The lines of a scrape and the rows of
 //! `docs/metrics.md` follow from it. The format of a scrape is for `weir-admin` to know.

@@ -1,4 +1,4 @@
-//! Log lines, by targets that outlive a move of the code.
+//! Logging macros whose targets stay stable when code moves.
 //!
 //! A target is what people filter by: `weir::cluster=debug`. `tracing` takes the path of the module, which begins with
 //! the name of its crate, `weir_cluster`; the macros here write it as a module of the released library. A module that has

@@ -1,0 +1,13 @@
+//! The means by which a node reports on itself: logs, metrics and problems.
+//!
+//! - [`log`]: logging macros with stable targets.
+//! - [`output`]: writes lines without blocking the caller.
+//! - [`metrics`]: declarations of metrics.
+//! - [`problem`]: conditions that need an operator's attention.
+//! - [`clock`]: the wall clock.
+
+pub mod clock;
+pub mod log;
+pub mod metrics;
+pub mod output;
+pub mod problem;
