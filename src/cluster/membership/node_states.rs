@@ -32,7 +32,7 @@ pub(super) fn told<T>(
     told.collect()
 }
 
-/// See [`MembershipCommand::Histories`].
+/// Returns the history of each known gateway that has published one, or `None` if its version has none.
 pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
     let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
         let history = state.get(attributes::HISTORY);
