@@ -1,207 +1,188 @@
-//! Who signs tokens for consumers, and whether one of them has signed a token.
+//! The key `tokens` of a consumer: who signs tokens for it.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use serde_json::{Value, json};
 
-use super::directory::Held;
-use super::published::PublishedKeys;
-use super::tenant::{PLACEHOLDER, Tenant};
-use super::token::{Token, TokenTerms};
-use super::{Claims, Consumer, CredentialHash, Issuer, TokenRejection};
-use weir_rules::UnixMillis;
+use super::claims::{self, claim_value};
+use super::{Uses, listed, unique};
+use crate::error::Report;
+use crate::syntax::pem;
+use crate::read::Section;
+use crate::scalars::{Wrong, shown, word, wrong};
+use crate::secrets::reject_placeholder;
+use crate::settings::consumers::ALGORITHMS;
+use crate::syntax::path;
+use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
 
-/// All issuers, by name.
-#[derive(Debug, Default)]
-pub(super) struct Issuers(HashMap<String, Trusted>);
+/// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
+const KEY_BYTES_MAX: usize = 8 * 1024;
 
-/// An issuer, and what stands for it as a credential of its consumer.
-#[derive(Debug)]
-struct Trusted {
-    issuer: Issuer,
-    published: Option<Arc<PublishedKeys>>,
-    held: Held,
+/// Reads the issuers of one consumer. None is another's as well, for a token is of one.
+pub(super) fn read(consumer: &mut Section<'_>, taken: &mut Uses<String>, report: &Report) -> Vec<Issuer> {
+    let sections = consumer.sections("tokens").into_iter();
+    sections
+        .filter_map(|section| issuer(section, taken, report))
+        .collect()
 }
 
-impl Issuers {
-    /// Those of `consumers`, whose names are unique.
-    pub(super) fn new(consumers: &[Consumer]) -> Self {
-        // Issuers that publish under one URL have their keys read once.
-        let mut published: HashMap<_, Arc<PublishedKeys>> = HashMap::new();
-        let mut all = HashMap::new();
-        for (place, consumer) in consumers.iter().enumerate() {
-            for issuer in &consumer.issuers {
-                let keys = issuer.published.as_ref().map(|url| {
-                    let keys = published
-                        .entry((url, &issuer.fetch))
-                        .or_insert_with(|| PublishedKeys::with_options(url, &issuer.fetch));
-                    Arc::clone(keys)
-                });
-                let held = Held {
-                    consumer: place,
-                    is_basic: false,
-                    expires: None,
-                    hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
-                    name: Some(issuer.name.as_str().into()),
-                };
-                let trusted = Trusted {
-                    issuer: issuer.clone(),
-                    published: keys,
-                    held,
-                };
-                all.insert(issuer.name.clone(), trusted);
-            }
-        }
-        Self(all)
+fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -> Option<Issuer> {
+    section.require("issuer", "set it to the `iss` claim of the tokens");
+    let name = section.value("issuer", claim_value);
+    let secrets = section.values("secret", secret);
+    let public = section.values("public_key", public_key);
+    let (published, fetch) = key_source(&mut section, name.as_ref().map(|found| &*found.value), report);
+    let claims = claims::read(&mut section);
+    let algorithm = section.value("algorithm", algorithm);
+    section.reject_empty("audience", "add an audience, or remove the key to accept all");
+    let audiences = section.values("audience", claim_value);
+    if !["secret", "public_key", "jwks", "discovery"]
+        .iter()
+        .any(|key| section.has(key))
+    {
+        let remedy = "set `secret`, `public_key`, `jwks` or `discovery`";
+        report.wrong(&section.at, "the JWT issuer has no verification key", remedy);
     }
-
-    /// The keys that they publish, each URL once.
-    pub(super) fn published(&self) -> Vec<Arc<PublishedKeys>> {
-        let published = self.0.values().filter_map(|trusted| trusted.published.clone());
-        let mut all: Vec<_> = published.collect();
-        all.sort_unstable_by_key(Arc::as_ptr);
-        all.dedup_by(|a, b| Arc::ptr_eq(a, b));
-        all
-    }
-
-    /// Goes on with the published keys that `former` has read.
-    pub(super) fn take_over(&mut self, former: &Self) {
-        let known = former.published();
-        let own = self
-            .0
-            .values_mut()
-            .filter_map(|trusted| trusted.published.as_mut());
-        for published in own {
-            let source = (published.url(), published.options());
-            if let Some(same) = known
-                .iter()
-                .find(|known| (known.url(), known.options()) == source)
-            {
-                *published = Arc::clone(same);
-            }
+    section.finish();
+    let keys: Vec<_> = [secrets, public]
+        .into_iter()
+        .flatten()
+        .flat_map(|list| list.value)
+        .collect();
+    for key in &keys {
+        if let Some(algorithm) = algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
+            let problem = format!("the key cannot be used with {}", algorithm.value);
+            report.wrong(&key.at, problem, "change or remove `algorithm`");
         }
     }
-
-    /// Verifies the token `text` against `terms` at `now`, and returns its credential and claims.
-    pub(super) fn prove(
-        &self,
-        text: &str,
-        terms: &TokenTerms,
-        now: UnixMillis,
-    ) -> Result<(&Held, Claims), TokenRejection> {
-        let token = Token::read(text).ok_or(TokenRejection::Malformed)?;
-        let (trusted, tenant) = self.find(&token, terms).ok_or(TokenRejection::Issuer)?;
-        let check = || match token.is_for(&trusted.issuer.audiences) {
-            true => token.check_times(terms, now),
-            false => Err(TokenRejection::Audience),
-        };
-        // No key could make an expired token valid, so it need not wait for one.
-        trusted
-            .verify(&token, tenant)
-            .map_err(|rejection| match rejection {
-                TokenRejection::KeysUnavailable => check().err().unwrap_or(rejection),
-                _ => rejection,
-            })?;
-        check()?;
-        let claims = token.into_claims();
-        if !claims.satisfy(&trusted.issuer.claims) {
-            return Err(TokenRejection::Claim);
-        }
-        if !claims.satisfy(&terms.claims) {
-            return Err(TokenRejection::RouteClaim);
-        }
-        Ok((&trusted.held, claims))
+    let name = name?;
+    let has_audience = audiences.as_ref().is_some_and(|list| !list.value.is_empty());
+    if name.value.contains(TENANT_PLACEHOLDER) && !has_audience {
+        let problem = "a multi-tenant issuer without `audience` would accept tokens for any application";
+        report.wrong(&name.at, problem, "set `audience` to your application ID");
     }
-
-    /// Finds the issuer by its exact name, or else as a multi-tenant issuer.
-    fn find<'t>(&self, token: &'t Token<'_>, terms: &TokenTerms) -> Option<(&Trusted, Option<Tenant<'t>>)> {
-        let name = token
-            .issuer(&terms.issuer_claim)
-            .filter(|name| !name.contains(PLACEHOLDER))?;
-        if let Some(trusted) = self.0.get(name) {
-            return Some((trusted, None));
-        }
-        let tenant = Tenant::of(token, name)?;
-        Some((self.0.get(&tenant.template())?, Some(tenant)))
-    }
+    unique(taken, &name.value, &name.at, "issuer", report);
+    Some(Issuer {
+        name: name.value,
+        keys: keys.into_iter().map(|found| found.value).collect(),
+        published,
+        fetch,
+        claims,
+        algorithm: algorithm.map(|found| found.value),
+        audiences: audiences.map_or(Vec::new(), |list| {
+            list.value.into_iter().map(|found| found.value).collect()
+        }),
+    })
 }
 
-impl Trusted {
-    fn verify(&self, token: &Token<'_>, tenant: Option<Tenant<'_>>) -> Result<(), TokenRejection> {
-        if self.issuer.algorithm.is_some() && self.issuer.algorithm != token.algorithm() {
-            return Err(TokenRejection::Algorithm);
-        }
-        if token.is_signed_by(&self.issuer.keys) {
-            return Ok(());
-        }
-        match &self.published {
-            Some(published) => published.verify(token, tenant),
-            None => Err(TokenRejection::Signature),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cached_signature_does_not_outlive_its_token_or_its_key() {
-        let fixtures: serde_json::Value = serde_json::from_str(include_str!("tests/tokens.json")).unwrap();
-        let text = |at: usize, name: &str| fixtures["signed"][at][name].as_str().unwrap();
-        let prove = |key: usize, seconds: u64| {
-            let issuer = Issuer {
-                name: "https://id.example/".to_owned(),
-                keys: vec![super::super::TokenKey::of_pem(text(key, "public_key")).unwrap()],
-                published: None,
-                algorithm: None,
-                audiences: Vec::new(),
-                claims: Vec::new(),
-                fetch: super::super::FetchOptions::default(),
-            };
-            let issuers = issuers_of(vec![issuer]);
-            let proven = issuers.prove(
-                text(0, "token"),
-                &TokenTerms::default(),
-                UnixMillis(seconds * 1000),
+/// Reads where and how the keys of `issuer` are fetched.
+fn key_source(
+    section: &mut Section<'_>,
+    issuer: Option<&str>,
+    report: &Report,
+) -> (Option<KeysUrl>, FetchOptions) {
+    let jwks = section.value("jwks", keys_url).map(|found| found.value);
+    let discovery = section.value("discovery", |text| match word(text) {
+        "on" => Ok(issuer.and_then(well_known)),
+        _ => keys_url(text).map(Some),
+    });
+    let fetch = FetchOptions {
+        discovered_issuer: discovery.as_ref().and(issuer).map(str::to_owned),
+        ca: section.value("ca", pem).map(|found| found.value),
+        bearer_token_file: section.value("bearer_token_file", path).map(|found| found.value),
+    };
+    let invalid = |problem, remedy| report.wrong(&section.at, problem, remedy);
+    let url = match (jwks, discovery) {
+        (Some(jwks), Some(_)) => {
+            invalid(
+                "`jwks` and `discovery` are mutually exclusive",
+                "remove one of them",
             );
-            proven.err()
-        };
-        let expiry = 4_102_444_800;
-        assert_eq!([prove(0, 0), prove(0, expiry - 1)], [None, None]);
-        assert_eq!(prove(0, expiry), Some(TokenRejection::Expired));
-        assert_eq!(prove(6, 0), Some(TokenRejection::Signature));
+            Some(jwks)
+        }
+        (None, Some(discovery)) if discovery.value.is_none() => {
+            invalid(
+                "the discovery URL cannot be derived from `issuer`",
+                "set `discovery` to the URL of the document",
+            );
+            None
+        }
+        (jwks, discovery) => jwks.or(discovery.and_then(|found| found.value)),
+    };
+    if (fetch.ca.is_some() || fetch.bearer_token_file.is_some()) && !url.as_ref().is_some_and(|url| url.tls) {
+        invalid(
+            "`ca` and `bearer_token_file` require HTTPS",
+            "use an `https` URL in `jwks` or `discovery`",
+        );
     }
+    (url, fetch)
+}
 
-    fn issuers_of(issuers: Vec<Issuer>) -> Issuers {
-        Issuers::new(&[Consumer {
-            name: "app".to_owned(),
-            id: None,
-            custom_id: None,
-            groups: Vec::new(),
-            credentials: Vec::new(),
-            issuers,
-        }])
+/// Reads a secret, which no message repeats.
+fn secret(text: &str) -> Result<TokenKey, Wrong> {
+    reject_placeholder(text)?;
+    if text.is_empty() || text.len() > KEY_BYTES_MAX {
+        return wrong("the secret is empty or too long", "");
     }
+    TokenKey::of_secret(text).or_else(|error| wrong(error.to_string(), ""))
+}
 
-    #[test]
-    fn published_keys_are_read_once_for_a_url_and_outlast_a_configuration() {
-        let issuer = |(name, url): (&str, &str)| Issuer {
-            name: name.to_owned(),
-            keys: Vec::new(),
-            published: Some(url.parse().unwrap()),
-            algorithm: None,
-            audiences: Vec::new(),
-            claims: Vec::new(),
-            fetch: super::super::FetchOptions::default(),
-        };
-        let issuers =
-            |urls: [&str; 3]| issuers_of(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
-        let former = issuers(["https://a/", "https://a/", "https://b/"]);
-        assert_eq!(former.published().len(), 2);
-        let mut next = issuers(["https://a/", "https://c/", "https://c/"]);
-        next.take_over(&former);
-        let known = former.published();
-        let is_kept = |one: &Arc<PublishedKeys>| known.iter().any(|known| Arc::ptr_eq(known, one));
-        assert_eq!(next.published().iter().filter(|one| is_kept(one)).count(), 1);
+fn public_key(text: &str) -> Result<TokenKey, Wrong> {
+    if text.len() > KEY_BYTES_MAX {
+        return wrong("the public key is too long", "");
     }
+    let remedy = "use a YAML block scalar (`|`) that starts with `-----BEGIN PUBLIC KEY-----`";
+    TokenKey::of_pem(text).or_else(|error| wrong(error.to_string(), remedy))
+}
+
+fn keys_url(text: &str) -> Result<KeysUrl, Wrong> {
+    text.parse().or_else(|error: NoKeysUrl| {
+        wrong(
+            error.to_string(),
+            "use a URL such as `https://id.example.com/.well-known/jwks.json`",
+        )
+    })
+}
+
+fn algorithm(text: &str) -> Result<&'static str, Wrong> {
+    let found = ALGORITHMS.iter().find(|known| **known == text);
+    found.copied().map_or_else(
+        || {
+            let known = ALGORITHMS.iter().find(|known| known.eq_ignore_ascii_case(text));
+            let remedy = match known {
+                Some(known) => format!("use `{known}`"),
+                None => format!("use one of {}", ALGORITHMS.join(", ")),
+            };
+            wrong(format!("unsupported JWT algorithm `{}`", shown(text)), remedy)
+        },
+        Ok,
+    )
+}
+
+/// The issuers, as a file would say them.
+pub(super) fn to_json(issuers: &[Issuer]) -> Value {
+    let one = |issuer: &Issuer| {
+        let keys = |is_secret: bool| {
+            let keys = issuer.keys.iter().filter(|key| key.is_secret() == is_secret);
+            listed(keys.map(TokenKey::as_str))
+        };
+        let url = |is_discovery: bool| {
+            let url = issuer
+                .published
+                .as_ref()
+                .filter(|_| issuer.fetch.is_discovery() == is_discovery);
+            url.map(ToString::to_string)
+        };
+        json!({
+            "issuer": issuer.name,
+            "secret": keys(true),
+            "public_key": keys(false),
+            "jwks": url(false),
+            "discovery": url(true),
+            "ca": issuer.fetch.ca,
+            "bearer_token_file": issuer.fetch.bearer_token_file,
+            "claims": claims::to_json(&issuer.claims),
+            "algorithm": issuer.algorithm,
+            "audience": listed(issuer.audiences.iter().map(String::as_str)),
+        })
+    };
+    issuers.iter().map(one).collect()
 }

@@ -1,117 +1,224 @@
-//! Consumers: whom requests prove to be from, and by what. Pure.
-//!
-//! Owns what is kept of credentials, which is their hashes only, and how a request is matched with them: one hash and one
-//! search, however many consumers there are. Signed tokens are confirmed by the keys of their issuers. Promises to compare in
-//! constant time, and that no credential is ever shown.
+//! The keys `consumers`, `consumer_groups` and `auth`: whom requests can be from, and how they prove it.
 
-mod access;
+mod auth;
 mod claims;
-mod credential;
-mod directory;
-mod discovery;
-#[cfg_attr(not(feature = "gateway"), path = "htpasswd_disabled.rs")]
-mod htpasswd;
+mod digest;
+mod file;
 mod issuers;
-#[cfg_attr(not(feature = "gateway"), path = "jwk_disabled.rs")]
-mod jwk;
-mod key_misses;
-mod published;
-mod rejection;
-mod signature_cache;
-mod source;
-mod tenant;
-mod token;
-#[cfg_attr(not(feature = "gateway"), path = "token_key_disabled.rs")]
-mod token_key;
-mod token_place;
+mod keys;
 
-pub use access::{Access, Callers};
-pub use claims::{Claims, RequiredClaim};
-pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, KeyExpiries, NoHash};
-pub use directory::{Caller, Directory, FIELDS, Known, Presentation, Unproven};
-pub use discovery::DiscoveryError;
-pub(crate) use discovery::well_known;
-pub use htpasswd::{HtpasswdError, HtpasswdUser};
-pub use published::{FetchOptions, KeysUrl, NoKeys, NoKeysUrl, PublishedKeys};
-pub use rejection::{Rejection, TokenRejection};
-pub use source::{NoSource, Presented, Source};
-pub(crate) use tenant::PLACEHOLDER as TENANT_PLACEHOLDER;
-pub use token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
-pub use token_key::{NoKey, TokenKey};
-pub use token_place::TokenPlace;
+use std::collections::HashMap;
 
-use weir_rules::Who;
+use serde_json::{Map, Value, json};
 
-/// Somebody who uses an API, as an operator knows him.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Consumer {
-    /// Unique name.
-    pub name: String,
-    /// An id for upstreams, if it has one.
-    pub id: Option<String>,
-    /// What upstreams call it, if they call it something else.
-    pub custom_id: Option<String>,
-    /// The groups that it is in.
-    pub groups: Vec<String>,
-    /// What it proves itself by; an anonymous consumer has nothing.
-    pub credentials: Vec<Credential>,
-    /// Whose tokens prove it, too.
-    pub issuers: Vec<Issuer>,
+use super::error::{At, Report};
+use super::read::{Found, Section};
+use super::scalars::{Wrong, shown, wrong};
+use super::secrets::reject_placeholder;
+use super::settings::REDACTED;
+use super::traffic::Names;
+use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
+
+use auth::{auth, auth_to_json};
+use file::CONSUMERS_FILE_BYTES_MAX;
+use keys::expiry_of_each;
+
+/// Most consumers: a node searches them by their keys, and reads them at once.
+const CONSUMERS_MAX: usize = super::maxima::CONSUMERS;
+
+/// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
+const NAME_BYTES_MAX: usize = 128;
+
+/// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`At`].
+pub(super) type Uses<K> = HashMap<K, Box<str>>;
+
+fn cited(at: &At) -> Box<str> {
+    format!("{} at {}", at.key, at.origin).as_str().into()
 }
 
-/// Who signs tokens for a consumer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Issuer {
-    /// What its tokens call it; unique.
-    pub name: String,
-    /// Any of these has signed them.
-    pub keys: Vec<TokenKey>,
-    /// Or any of those that are published here.
-    pub published: Option<KeysUrl>,
-    /// By this algorithm, if by one only.
-    pub algorithm: Option<&'static str>,
-    /// Whom the tokens have to be for, one of these; empty: anybody.
-    pub audiences: Vec<String>,
-    /// Claims that its tokens must have.
-    pub claims: Vec<RequiredClaim>,
-    /// How `published` is fetched.
-    pub fetch: FetchOptions,
+/// Reads the groups and the consumers, and notes their names.
+pub(super) fn read(
+    root: &mut Section<'_>,
+    names: &mut Names,
+    report: &Report,
+) -> (Vec<String>, Vec<Consumer>) {
+    let groups = root.values("consumer_groups", group_name);
+    let is_declared = groups.is_some();
+    let groups = groups.map_or(Vec::new(), |list| list.value);
+    for group in &groups {
+        unique(&mut names.groups, &group.value, &group.at, "group", report);
+    }
+    let sections = root.sections_up_to("consumers", CONSUMERS_MAX);
+    let mut taken = Taken::default();
+    taken.credentials.reserve(sections.len());
+    names.consumers.reserve(sections.len());
+    let mut consumers = Vec::with_capacity(sections.len());
+    for section in sections {
+        let consumer = consumer(section, names, is_declared, &mut taken, report);
+        // The lists of a clone have no spare capacity.
+        consumers.extend(consumer.iter().cloned());
+    }
+    (groups.into_iter().map(|found| found.value).collect(), consumers)
 }
 
-/// How requests prove whom they are from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthConfig {
-    /// Where a credential is looked for, in this order; the first that is there decides.
-    pub from: Vec<Source>,
-    /// Whether one of each kind is asked for: a token, a key, a password. The last of these says whom a request is from.
-    pub each_kind: bool,
-    /// Upstreams do not see it.
-    pub hide_credentials: bool,
-    /// Whom a request counts as that proves nothing; without, it is refused.
-    pub anonymous: Option<String>,
-    /// What tokens have to say.
-    pub tokens: TokenTerms,
-    /// The consumers and groups that may call; empty: all that are not in `deny`.
-    pub allow: Vec<Who>,
-    /// Those that may not, even if `allow` has them.
-    pub deny: Vec<Who>,
-    /// Whether OPTIONS requests pass unasked: browsers send no credential with them.
-    pub options_pass: bool,
+/// What one consumer has, and so no other.
+#[derive(Default)]
+struct Taken {
+    credentials: Uses<CredentialHash>,
+    issuers: Uses<String>,
 }
 
-impl AuthConfig {
-    /// Asks for a credential in one of `from`, and lets every consumer in.
-    #[must_use]
-    pub fn new(from: Vec<Source>) -> Self {
-        Self {
-            from,
-            each_kind: false,
-            hide_credentials: false,
-            anonymous: None,
-            tokens: TokenTerms::default(),
-            allow: Vec::new(),
-            deny: Vec::new(),
-            options_pass: false,
+fn consumer(
+    mut section: Section<'_>,
+    names: &mut Names,
+    groups_declared: bool,
+    taken: &mut Taken,
+    report: &Report,
+) -> Option<Consumer> {
+    section.require("name", "set a unique name");
+    let name = section.value("name", consumer_name);
+    let mut text = |key| section.value(key, consumer_name).map(|found| found.value);
+    let (id, custom_id) = (text("id"), text("custom_id"));
+    let groups = section
+        .values("groups", group_name)
+        .map_or(Vec::new(), |list| list.value);
+    for group in &groups {
+        if names.groups.contains_key(&group.value) {
+            continue;
+        }
+        if groups_declared {
+            names.groups_wanted.push(group.clone());
+        } else {
+            names.groups.insert(group.value.clone(), cited(&group.at));
         }
     }
+    let keys = keys::read(&mut section, &mut names.extensions.key_expiries);
+    let mut all: Vec<(CredentialKind, Found<CredentialHash>)> =
+        keys.into_iter().map(|key| (CredentialKind::Key, key)).collect();
+    let mut basic = section.section("basic");
+    for username in basic.keys() {
+        if username.is_empty() || username.contains(':') || username.len() > NAME_BYTES_MAX {
+            let problem = format!("invalid username `{}`", shown(username));
+            report.wrong(&basic.at_of(username), problem, "use 1 to 128 bytes without `:`");
+        }
+        let hash = basic.value(username, |text| credential(text, Some(username)));
+        all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));
+    }
+    basic.finish();
+    let issuers = issuers::read(&mut section, &mut taken.issuers, report);
+    section.finish();
+    let mut held = Vec::new();
+    for (kind, hash) in all {
+        if let Some(first) = taken.credentials.insert(hash.value, cited(&hash.at)) {
+            let problem = format!("duplicate credential, first used by {first}");
+            report.wrong(
+                &hash.at,
+                problem,
+                "create a separate credential for each consumer with `weir keygen api-key`",
+            );
+        }
+        held.push(Credential {
+            kind,
+            hash: hash.value,
+        });
+    }
+    let name = name?;
+    unique(&mut names.consumers, &name.value, &name.at, "consumer", report);
+    Some(Consumer {
+        name: name.value,
+        id,
+        custom_id,
+        groups: groups.into_iter().map(|found| found.value).collect(),
+        credentials: held,
+        issuers,
+    })
+}
+
+pub(super) fn unique(known: &mut Uses<String>, name: &str, at: &At, kind: &str, report: &Report) {
+    if let Some(first) = known.get(name) {
+        let problem = format!("duplicate {kind} `{name}`, first used by {first}");
+        report.wrong(at, problem, "remove one of them");
+    } else {
+        known.insert(name.to_owned(), cited(at));
+    }
+}
+
+fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
+    credential(text, None)
+}
+
+/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
+fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
+    if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
+        reject_placeholder(secret)?;
+        return Ok(match username {
+            Some(username) => CredentialHash::of_password(username, secret),
+            None => CredentialHash::of_key(secret.as_bytes()),
+        });
+    }
+    text.parse().or_else(|error: weir_auth::NoHash| {
+        wrong(
+            error.to_string(),
+            "use `sha256:` and 64 hex digits; `weir keygen api-key` creates a key and its hash, or hashes \
+             an existing key with --stdin",
+        )
+    })
+}
+
+/// Reads the name of a consumer, or an id.
+pub(super) fn consumer_name(text: &str) -> Result<String, Wrong> {
+    let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
+        Ok(text.to_owned())
+    } else {
+        let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
+        wrong(
+            problem,
+            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
+        )
+    }
+}
+
+/// Reads the name of a group. Upstreams get them in one list.
+pub(super) fn group_name(text: &str) -> Result<String, Wrong> {
+    match text.contains(',') {
+        true => wrong(
+            format!("group name `{}` contains a comma", shown(text)),
+            "remove the comma, which separates groups in headers",
+        ),
+        false => consumer_name(text),
+    }
+}
+
+/// Texts as a file would list them; null for none.
+fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
+    let texts: Vec<Value> = texts.map(Into::into).collect();
+    Some(texts).filter(|texts| !texts.is_empty()).into()
+}
+
+/// The consumers, as a file would say them; null for none.
+pub(super) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {
+    match consumers {
+        [] => Value::Null,
+        some => some.iter().map(|one| to_json(one, expiries)).collect(),
+    }
+}
+
+fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
+    let basic = consumer
+        .credentials
+        .iter()
+        .filter_map(|credential| match &credential.kind {
+            CredentialKind::Basic(username) => Some((username.clone(), REDACTED.into())),
+            CredentialKind::Key => None,
+        });
+    json!({
+        "name": consumer.name,
+        "id": consumer.id,
+        "custom_id": consumer.custom_id,
+        "groups": consumer.groups,
+        "keys": keys::to_json(consumer, expiries),
+        "basic": basic.collect::<Map<_, _>>(),
+        "tokens": issuers::to_json(&consumer.issuers),
+    })
 }

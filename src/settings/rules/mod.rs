@@ -1,0 +1,168 @@
+//! Rules: who is limited, by what, and by how much.
+//!
+//! One file for each thing that a rule says, with its keys. A setting that a rule does not need stands in [`Rule::new`]
+//! with its default.
+
+mod count_by;
+mod definition;
+mod denied;
+mod headers;
+mod hits;
+pub(super) mod kinds;
+mod options;
+mod overrides;
+mod reach;
+mod scope;
+mod select;
+mod selector;
+mod text;
+mod token_costs;
+mod whom;
+mod windows;
+
+use super::BoundedConfig;
+use super::error::{At, Report};
+use super::read::Section;
+use super::scalars::{Wrong, boolean};
+use super::syntax::{rule_text, sync_mode};
+use super::traffic::{Names, unique_name};
+use weir_rules::{Period, Rule, SyncMode};
+
+use definition::RuleDefinition;
+use headers::{headers_of_clients, headers_of_rule};
+use overrides::SHARED_IN_BOUNDED;
+use reach::check_reach;
+use select::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
+use selector::Selector;
+use text::{all_to_json, digest_texts, listed};
+use whom::{Everywhere, everywhere};
+use windows::check_windows;
+
+/// A rule, and where it was written.
+pub(super) struct Written {
+    pub(super) rule: RuleDefinition,
+    places: Places,
+}
+
+/// Where a rule is, and the keys that say whom it concerns.
+struct Places {
+    whole: At,
+    keys: [At; 7],
+}
+
+impl Places {
+    fn of(section: &Section<'_>) -> Self {
+        Self {
+            whole: section.at.clone(),
+            keys: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
+                .map(|key| section.at_of(key)),
+        }
+    }
+
+    /// Where `key` is, or would be.
+    fn at_of(&self, key: &str) -> At {
+        let wanted = self.whole.child(key);
+        let found = self.keys.iter().find(|at| at.key == wanted.key);
+        found.cloned().unwrap_or(wanted)
+    }
+}
+
+/// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
+pub(super) fn read(
+    mut section: Section<'_>,
+    names: &mut Names,
+    (cluster_mode, bounded): (SyncMode, &BoundedConfig),
+    report: &Report,
+) -> Vec<Written> {
+    let name = unique_name(&mut section, &mut names.rules, report);
+    let by = count_by::read(&mut section, report);
+    let scope = scope::read(&mut section, names, report);
+    let whom = whom::read(&mut section, names, report);
+
+    let mode = section.value("mode", sync_mode).map(|found| found.value);
+    let modes = (mode.unwrap_or(cluster_mode), bounded);
+    let counts_money = token_costs::counts_money(&section);
+    let windows = windows::read(&mut section, modes, counts_money, report);
+    let hits = hits::read(&mut section, counts_money, report);
+    let (reports, report_period) = section.value_or("report", reported, (false, None));
+    hits.check(windows.as_deref().unwrap_or_default(), report);
+    let options = options::read(&mut section, modes.0, hits.sources.clone(), report);
+    options::check_limits(
+        &section,
+        (&options, hits.all),
+        windows.as_deref().unwrap_or_default(),
+        report,
+    );
+
+    let overrides = overrides::read(&mut section, names, (modes, &hits), report);
+    let places = Places::of(&section);
+    section.finish();
+    let Some((name, windows)) = name.zip(windows) else {
+        return Vec::new();
+    };
+    let hits_by_route = hits.route_costs(&scope, names, report);
+    let rule = Rule {
+        scope,
+        only: whom::released(&whom.only),
+        exempt: whom::released(&whom.exempt),
+        deny: whom::released(&whom.deny),
+        one_of: whom.one_of,
+        count_by: by.count_by,
+        missing: by.missing,
+        ipv4_prefix: by.ipv4_prefix,
+        ipv6_prefix: by.ipv6_prefix,
+
+        mode,
+        hits: hits.all,
+        options,
+
+        ..Rule::new(name, windows.into_iter().map(|found| found.value))
+    };
+    let rule = RuleDefinition {
+        only: whom.only,
+        exempt: whom.exempt,
+        deny: whom.deny,
+        hits_by_route,
+        holds: hits.unheld.is_none(),
+        usage: hits.usage,
+        reports,
+        report_period,
+        ..rule.into()
+    };
+    let mut all: Vec<_> = overrides.into_iter().map(|one| one.of(&rule, report)).collect();
+    if reports
+        && report_period.is_none()
+        && all
+            .iter()
+            .map(|one| &one.rule)
+            .chain([&rule])
+            .all(|it| it.counted_windows().next().is_none())
+    {
+        report.wrong(
+            &places.at_of("report"),
+            "applies only to `windows`",
+            "add `windows`, or name a period in the file, such as `report: month`",
+        );
+    }
+    if reports && modes.0 == SyncMode::Local {
+        report.wrong(
+            &places.at_of("report"),
+            "requires shared counts",
+            "set `mode: gossip` on the rule",
+        );
+    }
+    all.push(Written { rule, places });
+    all
+}
+
+/// Returns whether usage is reported, and the period if `text` names one.
+fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
+    if let Ok(reports) = boolean(text) {
+        return Ok((reports, None));
+    }
+    let period = rule_text(text).map_err(|wrong| Wrong {
+        remedy: "use `true`, `false` or a period, such as `month`".to_owned(),
+        ..wrong
+    });
+    Ok((true, Some(period?)))
+}

@@ -1,0 +1,108 @@
+//! Credentials that are never checked, and checks that admit more or fewer clients than they appear to.
+
+use super::Warnings;
+use crate::{Config, RouteConfig};
+use weir_auth::{Credential, CredentialKind, Source, TokenTerms};
+
+/// Issuers that sign tokens for anyone who creates an account or project there.
+const SHARED_ISSUERS: [&str; 6] = [
+    "accounts.google.com",
+    "https://accounts.google.com",
+    "https://appleid.apple.com",
+    "https://cloud.google.com/iap",
+    "https://gitlab.com",
+    "https://token.actions.githubusercontent.com",
+];
+
+pub(super) fn accepts_tokens(route: &RouteConfig) -> bool {
+    let mut sources = route.auth.iter().flat_map(|auth| &auth.from);
+    sources.any(|source| matches!(source, Source::Token(_)))
+}
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    for (index, consumer) in config.consumers.iter().enumerate() {
+        for (place, issuer) in consumer.issuers.iter().enumerate() {
+            if SHARED_ISSUERS.contains(&&*issuer.name)
+                && issuer.audiences.is_empty()
+                && issuer.claims.is_empty()
+            {
+                let problem = format!(
+                    "`{}` signs tokens for all of its customers, and all are accepted",
+                    issuer.name
+                );
+                warnings.add(
+                    &format!("consumers[{index}].tokens[{place}]"),
+                    problem,
+                    "set `audience` or `claims`",
+                );
+            }
+        }
+    }
+    let ignores_terms = |route: &RouteConfig| {
+        !accepts_tokens(route)
+            && route
+                .auth
+                .as_ref()
+                .is_some_and(|auth| auth.tokens != TokenTerms::default())
+    };
+    if let Some(index) = config.routes.iter().position(ignores_terms) {
+        let problem = "`auth.tokens` has no effect, because `auth.from` has no JWT location";
+        warnings.add(&format!("routes[{index}]"), problem, "add `jwt` to `auth.from`");
+    }
+    // Kubernetes resources add routes and consumers later.
+    if !config.kubernetes.enabled {
+        check_usage(config, warnings);
+    }
+}
+
+fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
+    let has_issuers = config
+        .consumers
+        .iter()
+        .any(|consumer| !consumer.issuers.is_empty());
+    let has_keys = config
+        .consumers
+        .iter()
+        .any(|consumer| !consumer.credentials.is_empty());
+    if (has_issuers || has_keys) && config.routes.iter().all(|route| route.auth.is_none()) {
+        let problem = "no route checks these credentials, so all routes are public";
+        return warnings.add("consumers", problem, "set `auth` in `all_routes` or on a route");
+    }
+    let sources = || {
+        config
+            .routes
+            .iter()
+            .flat_map(|route| &route.auth)
+            .flat_map(|auth| &auth.from)
+    };
+    let credentials = || config.consumers.iter().flat_map(|consumer| &consumer.credentials);
+    let is_key = |credential: &Credential| credential.kind == CredentialKind::Key;
+    if !credentials().all(is_key) && !sources().any(|source| *source == Source::Basic) {
+        let problem = "`basic` credentials are configured, but no route accepts them";
+        warnings.add("consumers", problem, "add `basic` to `auth.from`");
+    }
+    if credentials().any(is_key) && sources().all(|source| matches!(source, Source::Token(_) | Source::Basic))
+    {
+        let problem = "API keys are configured, but no route accepts them";
+        warnings.add(
+            "consumers",
+            problem,
+            "add `header:x-api-key` or `bearer` to `auth.from`",
+        );
+    }
+    match config.routes.iter().position(accepts_tokens) {
+        None if has_issuers => {
+            let problem = "JWT issuers are configured, but no route accepts JWTs";
+            warnings.add(
+                "consumers",
+                problem,
+                "add `jwt` to `auth.from`; `auth: on` and `bearer` check API keys",
+            );
+        }
+        Some(index) if !has_issuers => {
+            let problem = "every JWT is rejected, because no consumer has an issuer";
+            warnings.add(&format!("routes[{index}]"), problem, "add `tokens` to a consumer");
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,55 @@
+//! TLS passthrough and session cookies that other settings defeat, or that defeat other settings.
+
+use super::Warnings;
+use super::rules::applies_to;
+use crate::{Balance, Config, HashBy, RouteConfig};
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    for (index, route) in config.routes.iter().enumerate() {
+        let key = format!("routes[{index}]");
+        if route.terms.tls_passthrough {
+            check_passthrough(config, route, &key, warnings);
+        }
+        let Some(cookie) = &route.terms.session_cookie else {
+            continue;
+        };
+        let expected = Balance::Hash(HashBy::Cookie(cookie.name.clone()));
+        let mut upstreams = config.upstreams.iter();
+        let other =
+            upstreams.find(|one| one.balance != expected && route.upstreams().any(|name| name == one.name));
+        if let Some(upstream) = other {
+            let problem = format!(
+                "upstream `{}` does not balance by `session_cookie`",
+                upstream.name
+            );
+            warnings.add(&key, problem, &format!("set its `balance` to `{expected}`"));
+        }
+    }
+}
+
+fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: &mut Warnings<'_>) {
+    if let Some(rule) = config
+        .limits
+        .rules
+        .iter()
+        .find(|rule| applies_to(&rule.scope, route))
+    {
+        let problem = format!(
+            "rule `{}` does not apply to TLS passthrough connections",
+            rule.name
+        );
+        warnings.add(key, problem, "terminate TLS to limit their requests");
+    }
+    let is_bypassed = |other: &&RouteConfig| {
+        let shares_host = route.hosts.is_empty() || other.hosts.iter().any(|host| route.hosts.contains(host));
+        let is_protected = other.inspects_callers() || other.terms.ip_restriction.is_some();
+        shares_host && is_protected && !other.terms.tls_passthrough
+    };
+    if let Some(other) = config.routes.iter().find(is_bypassed) {
+        let problem = format!(
+            "TLS passthrough connections bypass the access rules of route `{}`",
+            other.name
+        );
+        warnings.add(key, problem, "use separate hosts, or terminate TLS");
+    }
+}

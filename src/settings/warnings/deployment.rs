@@ -1,0 +1,114 @@
+//! Node settings that defeat clustering, client identification or long quotas.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Warnings;
+use super::rules::positioned;
+use crate::{ClientIpHeader, Config, Selector, did_you_mean, shown};
+use weir_rules::KeyPart;
+
+/// The shortest calendar month.
+const MONTH: Duration = Duration::from_secs(28 * 86_400);
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    check_gossip(config, warnings);
+    check_trust(config, warnings);
+    check_clients(config, warnings);
+    if let Some(header) = &config.downstream.address_header {
+        let remedy = did_you_mean(header.as_str(), ClientIpHeader::ALL.map(ClientIpHeader::name));
+        if !remedy.is_empty() {
+            let problem = format!("all clients of a proxy that does not send `{header}` count as one");
+            warnings.add("proxy.client_ip_header", problem, &remedy);
+        }
+    }
+    let mut rules = positioned(config).filter(|_| config.limits.snapshot.is_none());
+    let monthly = rules.find(|(_, rule)| {
+        rule.counted_windows()
+            .any(|window| window.period.nominal() >= MONTH)
+    });
+    if let Some((index, rule)) = monthly {
+        warnings.add(
+            &format!("rules[{index}]"),
+            format!(
+                "the quota of rule `{}` resets when all nodes restart together",
+                shown(&rule.name)
+            ),
+            "set `limits.snapshot.path` (--snapshot) to persist it",
+        );
+    }
+    let kubernetes = &config.kubernetes;
+    if kubernetes.take_over.iter().any(|name| name == "nginx") && kubernetes.nginx_config_map.is_none() {
+        let problem = "the controller's global access rules are lost unless its ConfigMap is `ingress-nginx/ingress-nginx-controller`";
+        warnings.add(
+            "kubernetes.take_over",
+            problem,
+            "set `kubernetes.nginx_config_map`",
+        );
+    }
+}
+
+fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
+    let cluster = &config.cluster;
+    let is_unencrypted = cluster.key.is_none() && cluster.key_file.is_none();
+    let has_peers = !cluster.seeds.is_empty() || !cluster.dns.is_empty();
+    let mut listeners = config.listen.iter().flat_map(|listener| &listener.tls);
+    let has_certificates = listeners.any(|tls| tls.client_auth.is_some());
+    for (index, rule) in positioned(config) {
+        let is_tier = rule.overrides.is_some();
+        if rule.reports && !is_tier && has_peers && is_unencrypted {
+            warnings.add(
+                &format!("rules[{index}].report"),
+                "client names are not replicated, because gossip is not encrypted",
+                "set `cluster.key_file` (generate a key with `weir keygen`)",
+            );
+        }
+        let by_certificate = !is_tier && rule.count_by.key_parts().contains(&KeyPart::ClientCert);
+        if !has_certificates
+            && (by_certificate || rule.selectors().any(|it| matches!(it, Selector::ClientCert(_))))
+        {
+            warnings.add(
+                &format!("rules[{index}]"),
+                "`client_cert` is always missing, because no listener verifies client certificates",
+                "set `client_ca` in the `tls` of a listener",
+            );
+        }
+    }
+}
+
+pub(super) fn check_trust(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut trusted = config.proxy.trusted_proxies.iter();
+    if let Some(network) = trusted.find(|network| network.prefix_len() == 0) {
+        warnings.add(
+            "proxy.trusted_proxies",
+            format!("`{network}` trusts every client to choose its own IP address, which defeats IP limits and allowlists"),
+            "list only the addresses of your load balancers",
+        );
+    }
+}
+
+fn check_gossip(config: &Config, warnings: &mut Warnings<'_>) {
+    let cluster = &config.cluster;
+    let is_remote = |peer: &&String| match peer.parse::<SocketAddr>() {
+        Ok(address) => !address.ip().to_canonical().is_loopback(),
+        Err(_) => !peer
+            .rsplit_once(':')
+            .is_some_and(|(host, _)| host.ends_with("localhost")),
+    };
+    let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
+    let (key, address) = match cluster.advertise {
+        Some(address) if is_loopback(address) && !is_loopback(cluster.gossip) => {
+            ("cluster.advertise", address)
+        }
+        _ => ("cluster.gossip", cluster.gossip),
+    };
+    if let Some(peer) = cluster.seeds.iter().chain(&cluster.dns).find(is_remote)
+        && is_loopback(address)
+    {
+        warnings.add(
+            key,
+            format!("`{address}` is a loopback address, so this node cannot join `{peer}` on another host"),
+            "set `cluster.gossip` (--gossip) to an address that peers can reach, and set a gossip key",
+        );
+    }
+}

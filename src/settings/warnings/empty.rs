@@ -1,0 +1,63 @@
+//! Keys without a value, and empty lists that match everything.
+//!
+//! Where emptiness would remove an access restriction, the parser rejects it instead.
+
+use super::Warnings;
+use crate::layer::{Node, Value};
+use crate::scalars::shown;
+use crate::settings::{ROOT, Values};
+
+pub(super) fn check(warnings: &mut Warnings<'_>) {
+    visit(&warnings.layer.root, Values::Keys(&ROOT), "", warnings);
+}
+
+fn visit(node: &Node, values: Values, path: &str, warnings: &mut Warnings<'_>) {
+    match &node.value {
+        Value::Null | Value::Scalar(_) => {}
+        Value::List(nodes) => {
+            let sections = nodes.iter().enumerate();
+            for (index, section) in sections.filter(|(_, node)| matches!(node.value, Value::Map(_))) {
+                visit(section, values, &format!("{path}[{index}]"), warnings);
+            }
+        }
+        Value::Map(entries) => {
+            let others = entries.iter();
+            for entry in others.filter(|entry| !matches!(entry.node.value, Value::Scalar(_))) {
+                let Some((values, _)) = values.child(&entry.key) else {
+                    continue;
+                };
+                let path = [path, if path.is_empty() { "" } else { "." }, &shown(&entry.key)].concat();
+                if matches!(entry.node.value, Value::Null) {
+                    warnings.add(
+                        &path,
+                        "has no value and is ignored",
+                        "set a value, or remove the key",
+                    );
+                } else if !entry.node.is_empty() {
+                    visit(&entry.node, values, &path, warnings);
+                } else if let Some(effect) = effect_of_empty(&path, node) {
+                    let remedy = "add an entry, or remove the key if that is intended";
+                    warnings.add(&path, format!("is empty, so {effect}"), remedy);
+                }
+            }
+        }
+    }
+}
+
+/// These are valid because `/v1/config` and `weir check --json` print them, or because they lift no restriction.
+fn effect_of_empty(path: &str, section: &Node) -> Option<&'static str> {
+    let (parent, key) = path.rsplit_once('.')?;
+    let is_match = parent.starts_with("routes[") && parent.ends_with(']');
+    match key {
+        "hosts" if is_match => Some("the route matches all hosts"),
+        "methods" if is_match => Some("the route matches all methods"),
+        "headers" | "query" if is_match => Some("the route has no such condition"),
+        "allow" if parent.ends_with("ip_restriction") => Some("all addresses outside `deny` are admitted"),
+        "deny" if parent.ends_with("ip_restriction") && section.get("allow").is_none() => {
+            Some("all addresses are admitted")
+        }
+        "copy_headers" => Some("upstreams receive the client's own identity headers"),
+        "source_ranges" => Some("the load balancer admits all addresses"),
+        _ => None,
+    }
+}

@@ -1,0 +1,77 @@
+//! Limits that a forward auth listener cannot enforce, because it sees only the headers of a request.
+
+use http::{HeaderMap, StatusCode};
+
+use super::Warnings;
+use super::rules::{applies_to, positioned};
+use crate::{Config, RouteConfig, RuleDefinition, Selector, shown};
+use weir_rules::KeyPart;
+
+const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let listeners = config.downstream.forward_auth.iter();
+    let listeners: Vec<_> = listeners.filter_map(|index| config.listen.get(*index)).collect();
+    let is_reached = |route: &RouteConfig| {
+        let is_listed = |name: &String| route.listeners.contains(name);
+        (listeners.iter()).any(|one| route.listeners.is_empty() || one.name.as_ref().is_some_and(is_listed))
+    };
+    let routes = config.routes.iter().enumerate();
+    let routes: Vec<_> = routes.filter(|(_, route)| is_reached(route)).collect();
+    for (index, rule) in positioned(config).filter(|_| !routes.is_empty()) {
+        let mut in_scope = routes.iter().filter(|(_, route)| applies_to(&rule.scope, route));
+        let is_certificate = |selector: &Selector| matches!(selector, Selector::ClientCert(_));
+        let has_certificate =
+            rule.count_by.key_parts().contains(&KeyPart::ClientCert) || rule.selectors().any(is_certificate);
+        let (setting, unseen) = if rule.has_concurrency_limit() {
+            ("concurrent", "the end of a request")
+        } else if has_certificate {
+            ("client_cert", "the client's certificate")
+        } else if rule.reads_model() {
+            ("model", "request bodies")
+        } else if rule.options.hits.is_known_later()
+            && !(counts_only_rejections(rule) && in_scope.clone().all(|(_, route)| route.inspects_callers()))
+        {
+            ("hits", "the application's responses")
+        } else {
+            continue;
+        };
+        if in_scope.next().is_some() {
+            let name = shown(rule.overrides.as_ref().unwrap_or(&rule.name));
+            let problem =
+                format!("forward auth cannot apply `{setting}` of rule `{name}`: it does not see {unseen}");
+            warnings.add(&format!("rules[{index}]"), problem, REMEDY);
+        }
+    }
+    for (index, route) in &routes {
+        if config
+            .extensions
+            .llm(route)
+            .is_some_and(|llm| !llm.models.is_empty())
+        {
+            let problem = "forward auth cannot apply `llm.models`, and rejects every request: it does not see request bodies";
+            warnings.add(&format!("routes[{index}].llm"), problem, REMEDY);
+        }
+    }
+    let keys = routes
+        .iter()
+        .filter(|(_, route)| route.terms.body_bytes_max.is_some());
+    let keys = keys.map(|(index, _)| format!("routes[{index}].body_bytes_max"));
+    let common = config.proxy.body_bytes_max.filter(|_| !routes.is_empty());
+    for key in keys.chain(common.map(|_| "proxy.body_bytes_max".to_owned())) {
+        let problem = "forward auth cannot apply `body_bytes_max`: it does not see request bodies";
+        warnings.add(&key, problem, "limit the size in the proxy that asks");
+    }
+}
+
+/// Weir's own authentication sends these statuses, so it can count them.
+fn counts_only_rejections(rule: &RuleDefinition) -> bool {
+    let others = (200..600).filter(|status| ![401, 403].contains(status));
+    let mut others = others.filter_map(|status| StatusCode::from_u16(status).ok());
+    others.all(|status| {
+        rule.options
+            .hits
+            .by_response(rule.hits, status, &HeaderMap::new())
+            == 0
+    })
+}

@@ -1,0 +1,169 @@
+//! Rules, route matches and load balancers that read the client's value of a header that Weir sets later.
+//!
+//! Rules do see Weir's values of the consumer headers, of `copy_headers`, and of headers that are set from JWT claims.
+
+use std::collections::HashMap;
+
+use http::HeaderName;
+
+use super::Warnings;
+use super::rules::{applies_to, positioned};
+use crate::{Config, Forward, RouteConfig, headers_of_clients, headers_of_rule};
+use weir_auth::FIELDS as CONSUMER_HEADERS;
+use weir_rules::{CountBy, RuleScope};
+
+/// Headers that name the client's address.
+const ADDRESS_HEADERS: [&str; 5] = [
+    "cf-connecting-ip",
+    "forwarded",
+    "true-client-ip",
+    "x-forwarded-for",
+    "x-real-ip",
+];
+
+pub(super) fn check_rules(config: &Config, warnings: &mut Warnings<'_>) {
+    let origins = Origins::new(config);
+    let limits = &config.limits;
+    for (key, clients) in [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)] {
+        for name in headers_of_clients(clients) {
+            origins.check_rule(key, name, &RuleScope::Everything, warnings);
+        }
+    }
+    for (index, rule) in positioned(config) {
+        for (key, name) in headers_of_rule(rule) {
+            origins.check_rule(&format!("rules[{index}].{key}"), name, &rule.scope, warnings);
+        }
+        for part in rule.count_by.parts() {
+            let CountBy::Query(name) = part else { continue };
+            let sets = |forward: &Forward| forward.query.set.iter().any(|(set, _)| **set == **name);
+            let mut routes = config.routes.iter();
+            if routes.any(|route| route.action.forwards().any(sets) && applies_to(&rule.scope, route)) {
+                let problem =
+                    format!("the rule counts by the client's `{part}`, before `request_query` sets it");
+                warnings.add(&format!("rules[{index}].by"), problem, SELECT_DIRECTLY);
+            }
+        }
+    }
+}
+
+pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
+    let origins = Origins::new(config);
+    for (index, route) in config.routes.iter().enumerate() {
+        for header in route.matches.iter().flat_map(|one| &one.headers) {
+            let name = &header.name;
+            if origins.is_identity(route, name) || origins.forwarding_remedy(name).is_some() {
+                let problem = format!("the route matches the client's `{name}`, which any client can send");
+                let remedy = "restrict access with `auth`, `external_auth` or `ip_restriction`";
+                warnings.add(&format!("routes[{index}]"), problem, remedy);
+            }
+        }
+    }
+    for (index, upstream) in config.upstreams.iter().enumerate() {
+        let balance = upstream.balance.to_string();
+        let hashes = |name: &HeaderName| balance.contains(&format!("header:{name}"));
+        if origins.authenticates && CONSUMER_HEADERS.iter().any(hashes) {
+            let problem = "consumer headers are set after load balancing";
+            warnings.add(
+                &format!("upstreams[{index}].balance"),
+                problem,
+                "use `hash:consumer`",
+            );
+        }
+    }
+}
+
+const SELECT_DIRECTLY: &str =
+    "use `route`, `consumer`, `group` or `claim` in the rule, unless it is meant to use the client's value";
+
+/// Where the values of request headers come from.
+struct Origins<'c> {
+    config: &'c Config,
+    /// Whether Weir sets the consumer headers.
+    authenticates: bool,
+    /// The routes whose `request_headers` set a header after rules have read it.
+    set_later: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
+}
+
+impl<'c> Origins<'c> {
+    fn new(config: &'c Config) -> Self {
+        let mut set_later = HashMap::<_, Vec<_>>::new();
+        for route in config.routes.iter() {
+            for forward in route.action.forwards() {
+                for changes in [&forward.headers, &forward.own_headers] {
+                    let valued = [&changes.replace, &changes.default, &changes.set, &changes.add];
+                    let names = valued.into_iter().flatten().map(|(name, _)| name);
+                    for name in names.chain(changes.rename.iter().map(|(_, name)| name)) {
+                        if !forward.claim_headers().any(|claimed| claimed == name) {
+                            set_later.entry(name).or_default().push(route);
+                        }
+                    }
+                }
+            }
+        }
+        Self {
+            config,
+            authenticates: config.routes.iter().any(|route| route.auth.is_some()),
+            set_later,
+        }
+    }
+
+    fn check_rule(&self, key: &str, name: &HeaderName, scope: &RuleScope, warnings: &mut Warnings<'_>) {
+        let is_copied = || self.config.routes.iter().any(|route| copies(route, name));
+        let remedy = if ADDRESS_HEADERS.contains(&name.as_str()) {
+            Some("use `by: ip` or CIDR ranges, with `proxy.trusted_proxies`")
+        } else if CONSUMER_HEADERS.contains(name) && !self.authenticates && !is_copied() {
+            Some("set `auth` on the routes")
+        } else if self.is_request_id(name) {
+            Some("this header identifies one request, and Weir generates it only afterward; use another key")
+        } else {
+            self.forwarding_remedy(name)
+        };
+        if let Some(remedy) = remedy {
+            let problem = format!(
+                "clients can evade this limit by sending their own `{name}`, unless a proxy replaces it"
+            );
+            return warnings.add(key, problem, remedy);
+        }
+        let mut routes = self.set_later.get(name).into_iter().flatten();
+        // Replacing the client's credential with the upstream's is common, and the rule is meant to see the former.
+        let is_credential = ["authorization", "x-api-key", "apikey"].contains(&name.as_str());
+        if let Some(route) = routes.find(|route| !is_credential && applies_to(scope, route)) {
+            let problem = format!(
+                "clients choose the `{name}` that this rule reads, because route `{}` sets it only afterward",
+                route.name
+            );
+            warnings.add(key, problem, SELECT_DIRECTLY);
+        }
+    }
+
+    /// Whether `name` is the header of the request ID, or of a route's correlation ID.
+    fn is_request_id(&self, name: &HeaderName) -> bool {
+        let mut ids = self
+            .config
+            .routes
+            .iter()
+            .filter_map(|route| route.terms.correlation_id.as_ref());
+        name == "x-request-id" || ids.any(|id| id.header == name)
+    }
+
+    /// Returns a remedy if `name` is a forwarding header that no trusted proxy can have set.
+    fn forwarding_remedy(&self, name: &HeaderName) -> Option<&'static str> {
+        let is_forwarding = name.as_str().starts_with("x-forwarded-")
+            || ["forwarded", "via", "x-real-ip", "x-request-id"].contains(&name.as_str());
+        (is_forwarding && self.config.proxy.trusted_proxies.is_empty())
+            .then_some("Weir sets this header only when it forwards the request; use another key")
+    }
+
+    /// Whether `route` sets `name` from the result of authentication.
+    fn is_identity(&self, route: &RouteConfig, name: &HeaderName) -> bool {
+        let mut claimed = route.action.forwards().flat_map(Forward::claim_headers);
+        (self.authenticates && CONSUMER_HEADERS.contains(name))
+            || copies(route, name)
+            || claimed.any(|claimed| claimed == name)
+    }
+}
+
+fn copies(route: &RouteConfig, name: &HeaderName) -> bool {
+    let auth = route.terms.external_auth.as_ref();
+    auth.is_some_and(|auth| auth.copy_headers.contains(name))
+}

@@ -1,0 +1,70 @@
+//! Routes with access rules that never match, because a route with a higher `priority` takes their requests.
+
+use super::Warnings;
+use crate::{Config, PathMatch, RouteConfig, RouteMatch};
+
+/// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
+const CANDIDATES_MAX: usize = 1000;
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let matches = config.routes.iter().filter(|route| !is_protected(route));
+    let matches = matches.flat_map(|route| route.matches.iter().map(move |one| (route, one)));
+    let open: Vec<_> = matches
+        .filter(|(route, one)| {
+            one.priority > 0 && route.upstreams().next().is_some() && is_unconditional(one)
+        })
+        .take(CANDIDATES_MAX)
+        .collect();
+    let routes = config.routes.iter().enumerate();
+    for (index, route) in routes.filter(|(_, route)| is_protected(route)) {
+        let bypass = route.matches.iter().find_map(|one| {
+            open.iter().find(|(other, theirs)| {
+                theirs.priority > one.priority
+                    && includes(&other.hosts, &route.hosts)
+                    && includes(&other.listeners, &route.listeners)
+                    && includes_path(&theirs.path, &one.path)
+            })
+        });
+        if let Some((other, _)) = bypass {
+            let problem = format!(
+                "the access rules of route `{}` are bypassed: route `{}` has none, and takes its requests by `priority`",
+                route.name, other.name
+            );
+            warnings.add(
+                &format!("routes[{index}]"),
+                problem,
+                "give this route the higher `priority`",
+            );
+        }
+    }
+}
+
+fn is_protected(route: &RouteConfig) -> bool {
+    route.inspects_callers() || route.terms.ip_restriction.is_some()
+}
+
+fn is_unconditional(one: &RouteMatch) -> bool {
+    one.methods.is_empty() && one.headers.is_empty() && one.query.is_empty() && one.scheme.is_none()
+}
+
+/// An empty list stands for all.
+fn includes<T: PartialEq>(outer: &[T], inner: &[T]) -> bool {
+    outer.is_empty() || (!inner.is_empty() && inner.iter().all(|one| outer.contains(one)))
+}
+
+fn includes_path(outer: &PathMatch, inner: &PathMatch) -> bool {
+    let start = match inner {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => path,
+        PathMatch::Regex(_) => "/",
+    };
+    match outer {
+        PathMatch::Start(prefix) => start.starts_with(prefix),
+        PathMatch::Prefix(prefix) => start
+            .strip_prefix(prefix.trim_end_matches('/'))
+            .is_some_and(|rest| {
+                rest.starts_with('/') || (rest.is_empty() && !matches!(inner, PathMatch::Start(_)))
+            }),
+        PathMatch::Exact(_) => outer == inner,
+        PathMatch::Regex(_) => false,
+    }
+}

@@ -1,0 +1,115 @@
+//! Routes that match or serve less than they appear to.
+
+use http::StatusCode;
+use ipnet::IpNet;
+
+use super::Warnings;
+use super::paths::{is_glob, pattern_syntax};
+use crate::{Config, PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme, ValueMatch, shown};
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut without_tls = Vec::new();
+    for (index, route) in config.routes.iter().enumerate() {
+        let key = format!("routes[{index}]");
+        for one in &route.matches {
+            check_match(one, &key, warnings);
+        }
+        if let (Some(own), Some(global)) = (route.terms.body_bytes_max, config.proxy.body_bytes_max)
+            && own > global
+        {
+            let problem = format!("`body_bytes_max` has no effect above `proxy.body_bytes_max` ({global})");
+            warnings.add(&key, problem, "raise `proxy.body_bytes_max`");
+        }
+        if let Some(restriction) = &route.terms.ip_restriction {
+            let is_denied =
+                |allowed: &&IpNet| restriction.deny.iter().any(|denied| denied.contains(*allowed));
+            if let Some(network) = restriction.allow.iter().find(is_denied) {
+                let problem = format!(
+                    "allowing `{network}` has no effect, because `deny` covers it and takes precedence"
+                );
+                warnings.add(
+                    &key,
+                    problem,
+                    "remove the `deny` entry: `allow` already rejects all other addresses",
+                );
+            }
+        }
+        if needs_https(route) && !can_receive_https(config, route) {
+            without_tls.push((key, route));
+        }
+    }
+    // One warning for all, because they share the cause and Kong files can have hundreds.
+    if let Some(((key, first), others)) = without_tls.split_first() {
+        let subject = match others.len() {
+            0 => format!("route `{}` requires", first.name),
+            more => format!("route `{}` and {more} more require", first.name),
+        };
+        warnings.add(
+            key,
+            format!("{subject} HTTPS, but no matching listener has `tls`"),
+            "add a TLS listener, or set `proxy.trusted_proxies` if a load balancer terminates TLS",
+        );
+    }
+}
+
+fn check_match(one: &RouteMatch, key: &str, warnings: &mut Warnings<'_>) {
+    match &one.path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::Start(path) => {
+            if let Some(syntax) = pattern_syntax(path) {
+                let problem = format!("path `{}` is compared literally: {syntax}", shown(path));
+                warnings.add(
+                    key,
+                    problem,
+                    "use `path_prefix` for everything below a path, or `path_regex`",
+                );
+            }
+        }
+        PathMatch::Regex(pattern) if is_glob(pattern.as_str()) => {
+            let problem = format!(
+                "`*` in the regular expression `{}` only repeats the slash",
+                shown(pattern.as_str())
+            );
+            warnings.add(key, problem, "end it with `/.*`, or use `path_prefix`");
+        }
+        PathMatch::Regex(_) => {}
+    }
+    let headers = one
+        .headers
+        .iter()
+        .map(|header| (header.name.as_str(), &header.value));
+    let parameters = one
+        .query
+        .iter()
+        .map(|parameter| (&*parameter.name, &parameter.value));
+    for (name, value) in headers.chain(parameters) {
+        if matches!(value, ValueMatch::Exact(text) if text == "*" || text.ends_with(" *")) {
+            let problem = format!("`*` in the condition on `{}` is not a wildcard", shown(name));
+            warnings.add(key, problem, "use `present: true` or `regex`");
+        }
+    }
+}
+
+/// Whether the route matches only HTTPS, or exists to send clients there.
+fn needs_https(route: &RouteConfig) -> bool {
+    let is_only = |scheme| route.matches.iter().all(|one| one.scheme == Some(scheme));
+    let upgrades = match &route.action {
+        RouteAction::Redirect(to) => to.scheme == Some(UrlScheme::Https) && to.host.is_none(),
+        RouteAction::Respond(response) => response.status == StatusCode::UPGRADE_REQUIRED,
+        RouteAction::Forward(_) | RouteAction::Split(_) => false,
+    };
+    is_only(UrlScheme::Https) || (upgrades && is_only(UrlScheme::Http))
+}
+
+fn can_receive_https(config: &Config, route: &RouteConfig) -> bool {
+    // A redirect may lead to any listener.
+    let is_anywhere = route.listeners.is_empty() || route.upstreams().next().is_none();
+    let mut secure = config.listen.iter().filter(|listener| listener.tls.is_some());
+    !config.proxy.trusted_proxies.is_empty()
+        || secure.any(|listener| {
+            is_anywhere
+                || listener
+                    .name
+                    .as_ref()
+                    .is_some_and(|name| route.listeners.contains(name))
+        })
+}

@@ -1,0 +1,258 @@
+//! Rules that limit other requests, or count by another key, than they appear to.
+
+use std::collections::{HashMap, HashSet};
+
+use super::Warnings;
+use super::authentication::accepts_tokens;
+use super::paths::pattern_syntax;
+use crate::{Config, PathMatch, RouteConfig, RuleDefinition, shown};
+use weir_rules::{
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who, family_name,
+};
+
+pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
+    let limits = &config.limits;
+    let everywhere = [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)];
+    for (key, named) in everywhere {
+        check_paths(named, key, || config.routes.iter().collect(), warnings);
+    }
+    for key in config.lists_ignored_by_descriptors() {
+        let remedy = "move the list to the rules, and give these clients a descriptor with `unlimited` or a limit of 0";
+        warnings.add(
+            key,
+            "does not apply to the descriptors of `ratelimit.domains`",
+            remedy,
+        );
+    }
+    check_sharing(config, warnings);
+    check_quota(config, warnings);
+    check_llm(config, warnings);
+    for (index, rule) in positioned(config) {
+        let rule = &rule.rule;
+        let routes = || routes_of(config, rule);
+        let own = if rule.overrides.is_some() {
+            "overrides"
+        } else {
+            "for"
+        };
+        for (name, named) in [(own, &rule.only), ("exempt", &rule.exempt), ("deny", &rule.deny)] {
+            check_paths(named, &format!("rules[{index}].{name}"), routes, warnings);
+        }
+        check_rate(rule, index, warnings);
+        if rule.overrides.is_none() {
+            if matches!(rule.scope, RuleScope::Upstream(_)) && routes().is_empty() {
+                let problem = "the rule never applies, because no route forwards to this upstream";
+                warnings.add(
+                    &format!("rules[{index}].upstream"),
+                    problem,
+                    "name the upstream of a route",
+                );
+            }
+            // Without routes, only `/v1/check` uses the rule, and its key is the consumer.
+            if rule.count_by != CountBy::Consumer || !config.routes.is_empty() {
+                check_key(rule, &format!("rules[{index}].by"), routes, warnings);
+            }
+        }
+    }
+}
+
+/// Returns the rules and their overrides, each with its index in `rules`.
+pub(super) fn positioned(config: &Config) -> impl Iterator<Item = (usize, &RuleDefinition)> {
+    let rules = config.limits.rules.iter();
+    let rules = rules.filter(|rule| rule.count_by != CountBy::Descriptor);
+    // Overrides precede their rule, and share its position in the file.
+    rules.scan(0, |next, rule| {
+        let index = *next;
+        *next += usize::from(rule.overrides.is_none());
+        Some((index, rule))
+    })
+}
+
+pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
+    match scope {
+        RuleScope::Everything => true,
+        RuleScope::Routes(names) => names.contains(&route.name),
+        RuleScope::Upstream(name) => route.upstreams().any(|one| one == name),
+    }
+}
+
+/// Buckets and concurrency limits are cluster-wide only through leases.
+fn check_sharing(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut rules = config.limits.rules.iter();
+    let Some(rule) = rules.find(|rule| rule.needs_leases(config.sync.mode)) else {
+        return;
+    };
+    let (key, effect) = if config.sync.frame_version < FRAME_VERSION_LEASES {
+        ("sync.frame_version", "each node enforces separately")
+    } else if config.sync.confirmation_wait.is_zero() {
+        ("sync.confirmation_wait", "simultaneous requests can exceed")
+    } else {
+        return;
+    };
+    let problem = format!(
+        "{effect} the `rate` or `concurrent` of rule `{}`",
+        shown(&rule.name)
+    );
+    warnings.add(key, problem, "remove this key");
+}
+
+/// Reports the rules that count callers, and that no quota route can list.
+fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut omissions = HashMap::new();
+    for quota in config
+        .routes
+        .iter()
+        .filter(|route| config.extensions.is_quota_route(route))
+    {
+        for (rule, listed) in config.quota_rules(quota) {
+            let omission = listed.err().map(|reason| (&quota.name, reason));
+            let known = omissions.entry(&rule.name).or_insert(omission);
+            *known = omission.and(*known);
+        }
+    }
+    for (index, rule) in positioned(config) {
+        let is_hidden = rule.options.shadow || rule.options.headers == Some(HeaderStyle::None);
+        if let Some(Some((quota, reason))) = omissions.get(&rule.name).filter(|_| !is_hidden) {
+            warnings.add(
+                &format!("rules[{index}]"),
+                format!("the quota route `{quota}` never lists this rule, because {reason}"),
+                "give a quota route the same authentication and listeners, or hide the rule with `headers: none`",
+            );
+        }
+    }
+}
+
+/// Reports the routes that do not read their requests, although a rule depends on them. `llm: off` states that this is intended.
+fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
+    let rules = config.limits.rules.iter();
+    let rules: Vec<_> = rules
+        .filter(|rule| rule.usage.is_some() || rule.reads_model())
+        .collect();
+    for (index, route) in config.routes.iter().enumerate() {
+        let Some(rule) = rules.iter().find(|rule| applies_to(&rule.scope, route)) else {
+            continue;
+        };
+        let written = warnings.layer.root.get("routes");
+        let is_set = written.and_then(|routes| routes.node.elements().get(index)?.get("llm"));
+        if is_set.is_some() || config.extensions.llm(route).is_some() || route.upstreams().next().is_none() {
+            continue;
+        }
+        let effect = match rule.reads_model() {
+            true => "cannot see the model",
+            false => "charges only an estimate for chat streams that do not ask for their usage",
+        };
+        let problem = format!(
+            "rule `{}` {effect} on route `{}`",
+            shown(family_name(rule)),
+            route.name
+        );
+        warnings.add(
+            &format!("routes[{index}]"),
+            problem,
+            "set `llm: on` on the route, or `llm: off` if this is intended",
+        );
+    }
+}
+
+fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
+    let rates = rule.windows.iter();
+    let mut rates = rates.filter(|limit| matches!(limit.kind(), LimitKind::Bucket { .. }));
+    let Some(rate) = rates.find(|rate| rate.period != rate.period.unqualified()) else {
+        return;
+    };
+    let key = if rule.overrides.is_some() {
+        "overrides"
+    } else {
+        "rate"
+    };
+    warnings.add(
+        &format!("rules[{index}].{key}"),
+        format!(
+            "the bucket of `{}` refills continuously, and does not reset with each `{}`",
+            shown(&rule.name),
+            rate.period
+        ),
+        &format!(
+            "use `windows` (`--limit`) for a quota that resets, or the period `{}`",
+            rate.period.unqualified()
+        ),
+    );
+}
+
+fn routes_of<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
+    let routes = config.routes.iter();
+    match &rule.scope {
+        RuleScope::Everything => routes.collect(),
+        RuleScope::Routes(names) => {
+            let names: HashSet<_> = names.iter().collect();
+            routes.filter(|route| names.contains(&route.name)).collect()
+        }
+        RuleScope::Upstream(name) => routes
+            .filter(|route| route.upstreams().any(|one| one == name))
+            .collect(),
+    }
+}
+
+fn check_paths<'c>(
+    named: &[Who],
+    key: &str,
+    routes: impl Fn() -> Vec<&'c RouteConfig>,
+    warnings: &mut Warnings<'_>,
+) {
+    for who in named {
+        let Who::Path(path) = who else { continue };
+        if let Some(syntax) = pattern_syntax(path) {
+            let problem = format!("`path:{}` matches one exact path: {syntax}", shown(path));
+            warnings.add(
+                key,
+                problem,
+                "define a route for these paths, and name it in the rule's `route`",
+            );
+        } else if !routes().iter().any(|route| may_match(route, path)) {
+            let problem = format!("no route in scope matches `path:{}`", shown(path));
+            warnings.add(
+                key,
+                problem,
+                "use the path that clients request, before any rewrite",
+            );
+        }
+    }
+}
+
+fn may_match(route: &RouteConfig, path: &str) -> bool {
+    route.matches.iter().any(|one| match &one.path {
+        PathMatch::Exact(exact) => exact == path,
+        PathMatch::Prefix(start) | PathMatch::Start(start) => path.starts_with(start),
+        PathMatch::Regex(pattern) => pattern.matches(path.as_bytes()),
+    })
+}
+
+fn check_key<'c>(
+    rule: &Rule,
+    key: &str,
+    routes: impl Fn() -> Vec<&'c RouteConfig>,
+    warnings: &mut Warnings<'_>,
+) {
+    if rule.count_by.key_parts().contains(&KeyPart::Group)
+        && routes().iter().all(|route| route.auth.is_none())
+    {
+        let problem =
+            "requests are counted by IP address instead of `group`, because no route in scope has `auth`";
+        warnings.add(key, problem, "set `auth`, or use `by: ip`");
+    }
+    for part in rule.count_by.parts() {
+        match part {
+            CountBy::Claim(_) if !routes().into_iter().any(accepts_tokens) => {
+                let problem = format!("`{part}` is always missing, because no route in scope accepts JWTs");
+                warnings.add(key, problem, "add `jwt` to `auth.from`");
+            }
+            CountBy::Consumer | CountBy::Credential if routes().iter().all(|route| route.auth.is_none()) => {
+                let problem = format!(
+                    "requests are counted by IP address instead of `{part}`, because no route in scope has `auth`"
+                );
+                warnings.add(key, problem, "set `auth`, or use `by: ip`");
+            }
+            _ => {}
+        }
+    }
+}
