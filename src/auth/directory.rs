@@ -10,11 +10,12 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use smallvec::SmallVec;
 
 use super::credential::{CredentialKind, KeyExpiries};
-use super::issuers::Issuers;
-use super::published::PublishedKeys;
-use super::source::{Presented, Source};
-use super::token::TokenTerms;
-use super::{Claims, Consumer, CredentialHash, Rejection, TokenRejection};
+use super::{Consumer, CredentialHash, Rejection, TokenRejection};
+use crate::credential_source::{Presented, Source};
+use crate::jwt::claims::Claims;
+use crate::jwt::issuers::Issuers;
+use crate::jwt::jwks::PublishedKeys;
+use crate::jwt::token::TokenTerms;
 use weir_rules::UnixMillis;
 
 const CONSUMER_ID: HeaderName = HeaderName::from_static("x-consumer-id");
@@ -553,7 +554,7 @@ mod tests {
 
     /// A token of `issuer` with what `more` says, signed with `secret`.
     fn signed(issuer: &str, secret: &str, more: &str) -> String {
-        use super::super::source::BASE64_URL;
+        use crate::credential_source::BASE64_URL;
         use base64::Engine as _;
         let header = BASE64_URL.encode(r#"{"alg":"HS256"}"#);
         let message = format!(
@@ -567,7 +568,7 @@ mod tests {
 
     #[test]
     fn a_token_is_its_issuers_consumers_and_says_more_of_who_it_is() {
-        let key = |secret: &str| super::super::TokenKey::of_secret(secret).unwrap();
+        let key = |secret: &str| crate::jwt::key::TokenKey::of_secret(secret).unwrap();
         let mut consumers = [
             consumer("app", &["apps"], &[("k1", false)]),
             consumer("web", &[], &[]),
@@ -583,7 +584,7 @@ mod tests {
                 algorithm: None,
                 audiences: Vec::new(),
                 claims: Vec::new(),
-                fetch: super::super::FetchOptions::default(),
+                fetch: crate::jwt::jwks::FetchOptions::default(),
             });
         }
         let directory = Directory::new(&consumers);

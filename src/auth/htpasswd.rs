@@ -11,7 +11,7 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
 
-use super::source::BASE64;
+use crate::credential_source::BASE64;
 
 /// Each step doubles the work. Common tools default to between 5 and 12.
 const BCRYPT_COST_MAX: u32 = 14;

@@ -5,41 +5,28 @@
 //! constant time, and that no credential is ever shown.
 
 mod access;
-mod claims;
 mod credential;
+mod credential_source;
 mod directory;
-mod discovery;
 #[cfg_attr(not(feature = "gateway"), path = "htpasswd_disabled.rs")]
 mod htpasswd;
-mod issuers;
-#[cfg_attr(not(feature = "gateway"), path = "jwk_disabled.rs")]
-mod jwk;
-mod key_misses;
+mod jwt;
 pub mod pem;
-mod published;
 mod rejection;
-mod signature_cache;
-mod source;
-mod tenant;
-mod token;
-#[cfg_attr(not(feature = "gateway"), path = "token_key_disabled.rs")]
-mod token_key;
-mod token_place;
 
 pub use access::{Access, Callers};
-pub use claims::{Claims, RequiredClaim};
 pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, KeyExpiries, NoHash};
+pub use credential_source::{NoSource, Presented, Source};
 pub use directory::{Caller, Directory, FIELDS, Known, Presentation, Unproven};
-pub use discovery::DiscoveryError;
-pub use discovery::well_known;
 pub use htpasswd::{HtpasswdError, HtpasswdUser};
-pub use published::{FetchOptions, KeysUrl, NoKeys, NoKeysUrl, PublishedKeys};
+pub use jwt::claims::{Claims, RequiredClaim};
+pub use jwt::discovery::{DiscoveryError, well_known};
+pub use jwt::jwks::{FetchOptions, KeysUrl, NoKeys, NoKeysUrl, PublishedKeys};
+pub use jwt::key::{NoKey, TokenKey};
+pub use jwt::location::TokenPlace;
+pub use jwt::tenant::PLACEHOLDER as TENANT_PLACEHOLDER;
+pub use jwt::token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
 pub use rejection::{Rejection, TokenRejection};
-pub use source::{NoSource, Presented, Source};
-pub use tenant::PLACEHOLDER as TENANT_PLACEHOLDER;
-pub use token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
-pub use token_key::{NoKey, TokenKey};
-pub use token_place::TokenPlace;
 
 use weir_rules::Who;
 

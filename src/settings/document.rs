@@ -4,7 +4,8 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use crate::{Entry, Layer, Node, Origin, Value};
+use crate::diagnostics::error::Origin;
+use crate::load::layer::{Entry, Layer, Node, Value};
 
 /// Most lists and sections within one another in one line.
 const LINE_DEPTH_MAX: usize = 2;
@@ -499,7 +500,7 @@ mod tests {
                 document.put(format!("k{at}"), item);
             }
             let text = document.to_yaml();
-            let read = crate::parse("t", &text, crate::BOUNDS);
+            let read = crate::load::yaml_parser::parse("t", &text, crate::load::yaml_parser::BOUNDS);
             let read = read.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
             prop_assert_eq!(bare(&read), bare(&document.into_node()), "{}", text);
         }

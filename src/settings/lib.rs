@@ -21,46 +21,22 @@
     )
 )]
 
-pub mod client_ip;
+mod model;
+mod operations;
+mod sections;
+mod schema;
+mod load;
+pub mod request;
+mod text;
+mod diagnostics;
 pub mod document;
-pub mod path;
 pub mod yaml;
-mod arguments;
-mod beside;
-mod bounded;
-mod check;
-mod clients;
-mod consumers;
-mod counter_names;
-mod descriptors;
-mod error;
-mod extensions;
-mod file;
-mod identity;
-mod json;
-mod key_path;
-mod layer;
-mod live;
 #[doc(hidden)]
 pub mod maxima;
-mod read;
 mod reference;
-mod restart;
-mod routes;
-mod rules;
-mod scalars;
-mod secrets;
-mod settings;
-mod suggestions;
-mod syntax;
-mod table_size;
 #[cfg(test)]
 mod tests;
-mod timeouts;
-mod traffic;
-mod upstreams;
 mod warnings;
-mod yaml_errors;
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -70,66 +46,70 @@ use std::sync::Arc;
 use weir_auth::Consumer;
 use weir_rules::NodeId;
 
-pub use arguments::{Argument, ArgumentValues, arguments};
-pub use bounded::LONG_WINDOW;
-pub use check::Surroundings;
-pub use clients::{ClientIpHeader, DownstreamConfig};
-pub use consumers::CONSUMERS_FILE_BYTES_MAX;
-#[doc(hidden)]
-pub use counter_names::CounterNames;
-pub use descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
-pub use error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
-#[doc(hidden)]
-pub use extensions::Extensions;
-#[cfg(test)]
-pub(crate) use file::BOUNDS;
-pub use file::{Bounds, Document, FILE_BYTES_MAX, parse, parse_documents};
-pub use identity::has_other_identities;
-pub use key_path::{KeyPath, Step};
-pub use layer::{Entry, Layer, Node, Value};
+pub use diagnostics::error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
+pub use diagnostics::key_path::{KeyPath, Step};
+pub use load::arguments::{Argument, ArgumentValues, arguments};
+pub use load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
+pub use load::layer::{Entry, Layer, Node, Value};
+pub use load::resolve::Surroundings;
+pub use load::yaml_parser::{Document, FILE_BYTES_MAX, parse, parse_documents};
+pub use model::proxy::{ClientIpHeader, DownstreamConfig};
+pub use model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
+pub use model::routes::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
+pub use model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
+pub use model::routes::route::{FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, PartAction, PathChange, PathMatch, QueryMatch, Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, UrlScheme, ValueMatch};
+pub use model::routes::template::{Circumstances, Template};
+pub use model::routes::user_agents::{AgentPattern, UserAgents};
+pub use model::upstreams::load_balancing::{Balance, HashBy, NoBalance};
+pub use model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol, UpstreamTls};
+pub use operations::cluster_digest::has_other_identities;
+pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
+pub use operations::table_size::TableSizeOrigin;
+pub use reference::json_schema::json_schema;
+pub use reference::rule_object::{rule_object_schema, rule_of_object};
+pub use sections::limiter::descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
+pub use sections::limiter::limits::LimitsConfig;
+pub use sections::limiter::ratelimit::RatelimitConfig;
+pub use sections::limiter::snapshot::{KEPT_WINDOW_MIN, SnapshotConfig};
+pub use sections::observability::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};
+pub use sections::observability::log::LogConfig;
+pub use sections::observability::tracing::TracingConfig;
+pub use sections::replication::bounded::BoundedConfig;
+pub use sections::replication::cluster::ClusterConfig;
+pub use sections::replication::sync::SyncConfig;
+pub use sections::routes::basic_auth::BasicAuth;
+pub use sections::routes::external_auth::ExternalAuth;
+pub use sections::routes::llm::LlmConfig;
+pub use sections::routes::session_cookie::SessionCookie;
+pub use sections::rules::bounded_mode::LONG_WINDOW;
+pub use sections::server::admin::AdminConfig;
+pub use sections::server::dns::DnsConfig;
+pub use sections::server::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
+pub use sections::server::listeners::{CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash};
+pub use sections::server::proxy::{HeaderCase, ProxyConfig};
+pub use sections::server::reload::ReloadConfig;
+pub use text::scalars::shown;
 pub use weir_auth::pem::PemSource;
-pub use reference::{json_schema, rule_object_schema, rule_of_object};
-#[doc(hidden)]
-pub use routes::refused_header;
-pub use routes::{
-    AgentPattern, BasicAuth, Changes, Circumstances, CorrelationId, CorsConfig, ExternalAuth, FixedResponse,
-    Forward, HeaderChanges, HeaderMatch, HostMatch, IdGenerator, IpRestriction, Mirror, OriginMatch, Origins,
-    PartAction, PathChange, PathMatch, Pattern, PatternError, QueryChanges, QueryMatch, Redirect,
-    Replacement, ResponseChanges, RouteAction, RouteConfig, RouteMatch, RoutePart, RouteTerms, RoutingConfig,
-    SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
-};
-pub use routes::{CredentialType, LlmConfig, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
-#[doc(hidden)]
-pub use rules::{
-    Barred, Candidate, Facts, Lacking, RuleDefinition, RuleMatch, Selected, Selector, headers_of_clients,
-    headers_of_rule, select,
-};
-pub use scalars::shown;
-#[doc(hidden)]
-pub use secrets::SecretSources;
-pub use settings::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};
-pub use settings::admin::AdminConfig;
-pub use settings::bounded::BoundedConfig;
-pub use settings::cluster::ClusterConfig;
-pub use settings::dns::DnsConfig;
-pub use settings::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
-pub use settings::limits::LimitsConfig;
-pub use settings::listeners::{
-    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
-};
-pub use settings::log::LogConfig;
-pub use settings::proxy::{HeaderCase, ProxyConfig};
-pub use settings::ratelimit::RatelimitConfig;
-pub use settings::reload::ReloadConfig;
-pub use settings::snapshot::{KEPT_WINDOW_MIN, SnapshotConfig};
-pub use settings::sync::SyncConfig;
-pub use settings::tracing::TracingConfig;
-pub use table_size::TableSizeOrigin;
-pub use upstreams::{
-    Balance, EjectionConfig, HashBy, HealthConfig, NoBalance, RetryConfig, StatusRange, Target,
-    UpstreamConfig, UpstreamProtocol, UpstreamTls,
-};
 pub use weir_rules::WithoutShare;
+pub use yaml::Bounds;
+#[doc(hidden)]
+pub use model::counter_names::CounterNames;
+#[doc(hidden)]
+pub use model::extensions::Extensions;
+#[cfg(test)]
+pub(crate) use load::yaml_parser::BOUNDS;
+#[doc(hidden)]
+pub use sections::routes::values::refused_header;
+#[doc(hidden)]
+pub use model::rules::definition::RuleDefinition;
+#[doc(hidden)]
+pub use model::rules::headers::{headers_of_clients, headers_of_rule};
+#[doc(hidden)]
+pub use model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
+#[doc(hidden)]
+pub use model::rules::selector::Selector;
+#[doc(hidden)]
+pub use load::secrets::SecretSources;
 
 /// Everything a node needs to know, checked: holding one means it is valid.
 #[derive(Clone, Debug, PartialEq)]
@@ -197,7 +177,7 @@ impl Config {
     /// Everything that is wrong, not only the first: unknown keys, values out of range, names that do
     /// not exist, settings that contradict one another.
     pub fn resolve(layer: impl Borrow<Layer>, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
-        check::resolve(layer.borrow(), surroundings)
+        load::resolve::resolve(layer.borrow(), surroundings)
     }
 
     /// Reads and checks one YAML document by itself. `name` is what errors call the file.

@@ -63,7 +63,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
 #[test]
 fn keys_that_no_token_can_be_checked_with_are_left_out_with_a_word() {
     let fixtures: Value =
-        serde_json::from_str(include_str!("../../settings/consumers/tests/tokens.json")).unwrap();
+        serde_json::from_str(include_str!("../../auth/jwt/tests/tokens.json")).unwrap();
     let pem = |text: &Value| json!(text.as_str().unwrap()).to_string();
     let secrets = [
         format!(

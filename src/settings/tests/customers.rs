@@ -1,7 +1,8 @@
 //! Claim and certificate selectors, costs per route, shared counters, reports and quota routes.
 
+use crate::Config;
+use crate::load::layer::Layer;
 use super::errors;
-use crate::{Config, Layer};
 
 fn document(rule: &str, route: &str) -> String {
     format!(

@@ -1,7 +1,12 @@
 //! Listeners, and who their clients are: what is read, and what is said of what is wrong.
 
+use crate::{Config, PemSource};
+use crate::diagnostics::error::Origin;
+use crate::load::layer::Layer;
+use crate::load::resolve::Surroundings;
+use crate::model::proxy::ClientIpHeader;
+use crate::sections::server::listeners::{ClientAuth, TlsVersion};
 use super::{errors, with_base};
-use crate::{ClientAuth, ClientIpHeader, Config, Layer, Origin, PemSource, Surroundings, TlsVersion};
 
 const PAIR: &str = "certificates: [{cert: c, key: k}]";
 

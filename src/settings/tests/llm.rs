@@ -1,6 +1,8 @@
 //! The key `llm`, and rules that depend on it.
 
-use crate::{Config, Layer, Surroundings};
+use crate::Config;
+use crate::load::layer::Layer;
+use crate::load::resolve::Surroundings;
 
 const HEAD: &str =
     "node_id: a\nupstreams: [{name: a, targets: ['http://a']}, {name: b, targets: ['http://b']}]\n";

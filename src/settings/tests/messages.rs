@@ -1,7 +1,8 @@
 //! What is said of a broken configuration, to the letter.
 
+use crate::Config;
+use crate::load::yaml_parser::FILE_BYTES_MAX;
 use super::{errors, with_base};
-use crate::{Config, FILE_BYTES_MAX};
 
 #[test]
 fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {
@@ -363,7 +364,7 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
         assert_eq!(errors(text)[0], expected);
     }
     // Flags beside it would otherwise make it an empty file.
-    super::super::Layer::from_yaml("w.yaml", "- a").unwrap_err();
+    crate::load::layer::Layer::from_yaml("w.yaml", "- a").unwrap_err();
 }
 
 #[test]

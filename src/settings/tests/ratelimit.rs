@@ -1,7 +1,8 @@
 //! The section `ratelimit`.
 
+use crate::Config;
+use crate::sections::limiter::descriptors::DescriptorLimit;
 use super::errors;
-use crate::{Config, DescriptorLimit};
 use weir_rules::CountBy;
 
 fn with_descriptors(text: &str) -> String {

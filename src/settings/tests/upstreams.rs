@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use http::StatusCode;
 
+use crate::Config;
+use crate::load::layer::Layer;
+use crate::load::resolve::Surroundings;
+use crate::model::upstreams::load_balancing::{Balance, HashBy};
+use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
 use super::{UPSTREAMS, errors};
-use crate::{Balance, Config, HashBy, Layer, StatusRange, Surroundings, UpstreamProtocol};
 
 /// An upstream with `more` keys.
 fn upstream(more: &str) -> String {

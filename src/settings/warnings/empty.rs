@@ -2,10 +2,11 @@
 //!
 //! Where emptiness would remove an access restriction, the parser rejects it instead.
 
+use crate::load::layer::{Node, Value};
+use crate::schema::values::Values;
+use crate::sections::root::ROOT;
+use crate::text::scalars::shown;
 use super::Warnings;
-use crate::layer::{Node, Value};
-use crate::scalars::shown;
-use crate::settings::{ROOT, Values};
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {
     visit(&warnings.layer.root, Values::Keys(&ROOT), "", warnings);

@@ -1,7 +1,8 @@
 //! Routes with access rules that never match, because a route with a higher `priority` takes their requests.
 
+use crate::Config;
+use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
 use super::Warnings;
-use crate::{Config, PathMatch, RouteConfig, RouteMatch};
 
 /// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
 const CANDIDATES_MAX: usize = 1000;

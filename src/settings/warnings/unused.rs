@@ -1,8 +1,11 @@
 //! Settings that another setting disables.
 
+use crate::Config;
+use crate::model::routes::route::RouteConfig;
+use crate::model::upstreams::upstream::UpstreamConfig;
+use crate::sections::server::listeners::ClientAuth;
 use super::Warnings;
 use super::rules::positioned;
-use crate::{ClientAuth, Config, RouteConfig, UpstreamConfig};
 use weir_auth::{Source, TokenTimes};
 use weir_rules::SyncMode;
 

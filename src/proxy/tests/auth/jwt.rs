@@ -7,7 +7,7 @@ use ring::hmac;
 use crate::tests::*;
 
 const TOKENS: &str = include_str!("../../../../docs/examples/tokens.yaml");
-const FIXTURES: &str = include_str!("../../../settings/consumers/tests/tokens.json");
+const FIXTURES: &str = include_str!("../../../auth/jwt/tests/tokens.json");
 
 /// A token with `claims`, signed with `secret`.
 pub(crate) fn signed(secret: &str, claims: &str) -> String {

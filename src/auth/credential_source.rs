@@ -1,0 +1,257 @@
+//! Where requests have their credentials.
+
+use std::fmt;
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName};
+use thiserror::Error;
+
+use super::credential::{CREDENTIAL_BYTES_MAX, CredentialHash};
+use crate::jwt::location::TokenPlace;
+use weir_rules::{FormText, without_parameter};
+
+/// Some clients leave out the padding.
+pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// As tokens have it (RFC 7515 §2), with padding or without.
+pub(super) const BASE64_URL: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::URL_SAFE,
+    GeneralPurposeConfig::new()
+        .with_encode_padding(false)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
+/// Where a request may have its credential.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Source {
+    /// An API key in this header.
+    Header(HeaderName),
+    /// An API key in this parameter of the query, by its decoded name.
+    Query(String),
+    /// An API key as `Authorization: Bearer KEY` (RFC 6750 §2.1).
+    Bearer,
+    /// A username and a password as `Authorization: Basic …` (RFC 7617).
+    Basic,
+    /// A signed token (RFC 7519).
+    Token(TokenPlace),
+}
+
+/// What a request has in one place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presented {
+    /// Nothing.
+    Nothing,
+    /// Two credentials, or one that is too long or garbled.
+    Unusable,
+    /// An API key.
+    Key(CredentialHash),
+    /// A username with a password.
+    Basic(CredentialHash),
+}
+
+impl Source {
+    /// What a request with these `headers` and this `query` has here. Of a token there is no hash: it is no credential, but
+    /// says one.
+    #[must_use]
+    pub fn presented(&self, headers: &HeaderMap, query: &str) -> Presented {
+        match self {
+            Self::Header(name) => match only(headers, name) {
+                Ok(Some(key)) => key_of(key),
+                Ok(None) => Presented::Nothing,
+                Err(Twice) => Presented::Unusable,
+            },
+            Self::Query(name) => match FormText::parameter(query, name) {
+                None => Presented::Nothing,
+                Some(text) => {
+                    let key: Vec<u8> = text.bytes().take(CREDENTIAL_BYTES_MAX + 1).collect();
+                    key_of(&key)
+                }
+            },
+            Self::Bearer => authorization(headers, b"bearer", key_of),
+            Self::Basic => authorization(headers, b"basic", password_of),
+            Self::Token(_) => Presented::Nothing,
+        }
+    }
+
+    /// Takes the credential out of what goes upstream. That of a query is taken out of [`Source::hidden_in`].
+    pub fn hide(&self, headers: &mut HeaderMap) {
+        match self {
+            Self::Header(name) => drop(headers.remove(name)),
+            Self::Query(_) => {}
+            Self::Bearer | Self::Basic => drop(headers.remove(AUTHORIZATION)),
+            Self::Token(place) => place.hide(headers),
+        }
+    }
+
+    /// `query` without the credential, where it has one.
+    #[must_use]
+    pub fn hidden_in(&self, query: &str) -> Option<String> {
+        let name = self.parameter()?;
+        FormText::parameter(query, name).map(|_| without_parameter(query, name))
+    }
+
+    /// The parameter of the query that it stands in, if it stands there.
+    #[must_use]
+    pub fn parameter(&self) -> Option<&str> {
+        match self {
+            Self::Query(name) | Self::Token(TokenPlace::Query(name)) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// What a request without a credential is told in `WWW-Authenticate` (RFC 9110 §11.6.1).
+    #[must_use]
+    pub fn challenge(&self) -> &'static str {
+        match self {
+            Self::Header(_) | Self::Query(_) => "Key realm=\"weir\"",
+            Self::Bearer | Self::Token(_) => "Bearer realm=\"weir\"",
+            Self::Basic => "Basic realm=\"weir\", charset=\"UTF-8\"",
+        }
+    }
+}
+
+pub(super) struct Twice;
+
+/// The value of a field that may be there once. Of two, servers behind this one could believe the other.
+pub(super) fn only<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Result<Option<&'h [u8]>, Twice> {
+    let mut lines = headers.get_all(name).iter();
+    match (lines.next(), lines.next()) {
+        (_, Some(_)) => Err(Twice),
+        (first, None) => Ok(first.map(|value| value.as_bytes())),
+    }
+}
+
+/// What follows `scheme`, in any case (RFC 9110 §11.1), by way of `read`.
+fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> Presented) -> Presented {
+    let value = match only(headers, &AUTHORIZATION) {
+        Ok(Some(value)) => value,
+        Ok(None) => return Presented::Nothing,
+        Err(Twice) => return Presented::Unusable,
+    };
+    after_scheme(value, scheme).map_or(Presented::Nothing, read)
+}
+
+/// What stands behind `scheme` in `value`, if it begins with that.
+pub(super) fn after_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8]> {
+    match value.split_at_checked(scheme.len()) {
+        Some((found, [b' ', rest @ ..])) if found.eq_ignore_ascii_case(scheme) => Some(rest.trim_ascii()),
+        _ => None,
+    }
+}
+
+fn key_of(key: &[u8]) -> Presented {
+    if (1..=CREDENTIAL_BYTES_MAX).contains(&key.len()) {
+        Presented::Key(CredentialHash::of_key(key))
+    } else {
+        Presented::Unusable
+    }
+}
+
+fn password_of(encoded: &[u8]) -> Presented {
+    // Room for what is too long by a little, which is then found to be so.
+    let mut decoded = [0; CREDENTIAL_BYTES_MAX + 4];
+    match BASE64.decode_slice(encoded, &mut decoded) {
+        Ok(length @ 1..=CREDENTIAL_BYTES_MAX) => {
+            let pair = decoded.get(..length).unwrap_or_default();
+            Presented::Basic(CredentialHash::of_key(pair))
+        }
+        _ => Presented::Unusable,
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Header(name) => write!(f, "header:{name}"),
+            Self::Query(name) => write!(f, "query:{name}"),
+            Self::Bearer => f.write_str("bearer"),
+            Self::Basic => f.write_str("basic"),
+            Self::Token(place) => write!(f, "{place}"),
+        }
+    }
+}
+
+/// A text names no place of a credential.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error(
+    "expected `header:NAME`, `query:NAME`, `bearer`, `basic`, `jwt`, `jwt:header:NAME`, `jwt:cookie:NAME` or `jwt:query:NAME`"
+)]
+pub struct NoSource;
+
+impl FromStr for Source {
+    type Err = NoSource;
+    /// Reads `header:NAME`, `query:NAME`, `bearer`, `basic` and, for tokens, `jwt` with or without a place.
+    fn from_str(text: &str) -> Result<Self, NoSource> {
+        if let Some(rest) = text.strip_prefix("jwt") {
+            return TokenPlace::read(rest).map(Self::Token).ok_or(NoSource);
+        }
+        match text.split_once(':') {
+            Some(("header", name)) => name.parse().map(Self::Header).map_err(|_| NoSource),
+            Some(("query", name)) if !name.is_empty() => Ok(Self::Query(name.to_owned())),
+            None if text == "bearer" => Ok(Self::Bearer),
+            None if text == "basic" => Ok(Self::Basic),
+            _ => Err(NoSource),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_too_long_or_garbled_is_no_credential_and_is_not_hashed() {
+        let presented = |source: Source, name: &'static str, value: &str| {
+            let headers = HeaderMap::from_iter([(HeaderName::from_static(name), value.parse().unwrap())]);
+            source.presented(&headers, "")
+        };
+        let key = |length: usize| {
+            presented(
+                Source::Bearer,
+                "authorization",
+                &format!("Bearer {}", "k".repeat(length)),
+            )
+        };
+        assert!(matches!(key(CREDENTIAL_BYTES_MAX), Presented::Key(_)));
+        assert_eq!(key(CREDENTIAL_BYTES_MAX + 1), Presented::Unusable);
+        let basic = |length: usize| {
+            let encoded = BASE64.encode("p".repeat(length));
+            presented(Source::Basic, "authorization", &format!("Basic {encoded}"))
+        };
+        assert!(matches!(basic(CREDENTIAL_BYTES_MAX), Presented::Basic(_)));
+        for length in [0, CREDENTIAL_BYTES_MAX + 1, 9000] {
+            assert_eq!(basic(length), Presented::Unusable, "{length}");
+        }
+        assert_eq!(
+            presented(Source::Basic, "authorization", "Basic ???"),
+            Presented::Unusable
+        );
+        assert_eq!(
+            presented(Source::Basic, "authorization", "Basic"),
+            Presented::Nothing
+        );
+    }
+
+    #[test]
+    fn a_place_reads_back_from_its_text() {
+        for text in [
+            "header:x-api-key",
+            "query:api_key",
+            "bearer",
+            "basic",
+            "jwt",
+            "jwt:cookie:s",
+        ] {
+            assert_eq!(text.parse::<Source>().unwrap().to_string(), text);
+        }
+        for text in ["", "header:", "query:", "bearer:", "cookie:a", "Basic"] {
+            assert_eq!(text.parse::<Source>(), Err(NoSource), "{text}");
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Who signs tokens for consumers, and whether one of them has signed a token.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::claims::Claims;
+use super::jwks::PublishedKeys;
+use super::tenant::{PLACEHOLDER, Tenant};
+use super::token::{Token, TokenTerms};
+use crate::credential::CredentialHash;
+use crate::directory::Held;
+use crate::rejection::TokenRejection;
+use crate::{Consumer, Issuer};
+use weir_rules::UnixMillis;
+
+/// All issuers, by name.
+#[derive(Debug, Default)]
+pub(crate) struct Issuers(HashMap<String, Trusted>);
+
+/// An issuer, and what stands for it as a credential of its consumer.
+#[derive(Debug)]
+struct Trusted {
+    issuer: Issuer,
+    published: Option<Arc<PublishedKeys>>,
+    held: Held,
+}
+
+impl Issuers {
+    /// Those of `consumers`, whose names are unique.
+    pub(crate) fn new(consumers: &[Consumer]) -> Self {
+        // Issuers that publish under one URL have their keys read once.
+        let mut published: HashMap<_, Arc<PublishedKeys>> = HashMap::new();
+        let mut all = HashMap::new();
+        for (place, consumer) in consumers.iter().enumerate() {
+            for issuer in &consumer.issuers {
+                let keys = issuer.published.as_ref().map(|url| {
+                    let keys = published
+                        .entry((url, &issuer.fetch))
+                        .or_insert_with(|| PublishedKeys::with_options(url, &issuer.fetch));
+                    Arc::clone(keys)
+                });
+                let held = Held {
+                    consumer: place,
+                    is_basic: false,
+                    expires: None,
+                    hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
+                    name: Some(issuer.name.as_str().into()),
+                };
+                let trusted = Trusted {
+                    issuer: issuer.clone(),
+                    published: keys,
+                    held,
+                };
+                all.insert(issuer.name.clone(), trusted);
+            }
+        }
+        Self(all)
+    }
+
+    /// The keys that they publish, each URL once.
+    pub(crate) fn published(&self) -> Vec<Arc<PublishedKeys>> {
+        let published = self.0.values().filter_map(|trusted| trusted.published.clone());
+        let mut all: Vec<_> = published.collect();
+        all.sort_unstable_by_key(Arc::as_ptr);
+        all.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        all
+    }
+
+    /// Goes on with the published keys that `former` has read.
+    pub(crate) fn take_over(&mut self, former: &Self) {
+        let known = former.published();
+        let own = self
+            .0
+            .values_mut()
+            .filter_map(|trusted| trusted.published.as_mut());
+        for published in own {
+            let source = (published.url(), published.options());
+            if let Some(same) = known
+                .iter()
+                .find(|known| (known.url(), known.options()) == source)
+            {
+                *published = Arc::clone(same);
+            }
+        }
+    }
+
+    /// Verifies the token `text` against `terms` at `now`, and returns its credential and claims.
+    pub(crate) fn prove(
+        &self,
+        text: &str,
+        terms: &TokenTerms,
+        now: UnixMillis,
+    ) -> Result<(&Held, Claims), TokenRejection> {
+        let token = Token::read(text).ok_or(TokenRejection::Malformed)?;
+        let (trusted, tenant) = self.find(&token, terms).ok_or(TokenRejection::Issuer)?;
+        let check = || match token.is_for(&trusted.issuer.audiences) {
+            true => token.check_times(terms, now),
+            false => Err(TokenRejection::Audience),
+        };
+        // No key could make an expired token valid, so it need not wait for one.
+        trusted
+            .verify(&token, tenant)
+            .map_err(|rejection| match rejection {
+                TokenRejection::KeysUnavailable => check().err().unwrap_or(rejection),
+                _ => rejection,
+            })?;
+        check()?;
+        let claims = token.into_claims();
+        if !claims.satisfy(&trusted.issuer.claims) {
+            return Err(TokenRejection::Claim);
+        }
+        if !claims.satisfy(&terms.claims) {
+            return Err(TokenRejection::RouteClaim);
+        }
+        Ok((&trusted.held, claims))
+    }
+
+    /// Finds the issuer by its exact name, or else as a multi-tenant issuer.
+    fn find<'t>(&self, token: &'t Token<'_>, terms: &TokenTerms) -> Option<(&Trusted, Option<Tenant<'t>>)> {
+        let name = token
+            .issuer(&terms.issuer_claim)
+            .filter(|name| !name.contains(PLACEHOLDER))?;
+        if let Some(trusted) = self.0.get(name) {
+            return Some((trusted, None));
+        }
+        let tenant = Tenant::of(token, name)?;
+        Some((self.0.get(&tenant.template())?, Some(tenant)))
+    }
+}
+
+impl Trusted {
+    fn verify(&self, token: &Token<'_>, tenant: Option<Tenant<'_>>) -> Result<(), TokenRejection> {
+        if self.issuer.algorithm.is_some() && self.issuer.algorithm != token.algorithm() {
+            return Err(TokenRejection::Algorithm);
+        }
+        if token.is_signed_by(&self.issuer.keys) {
+            return Ok(());
+        }
+        match &self.published {
+            Some(published) => published.verify(token, tenant),
+            None => Err(TokenRejection::Signature),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cached_signature_does_not_outlive_its_token_or_its_key() {
+        let fixtures: serde_json::Value = serde_json::from_str(include_str!("tests/tokens.json")).unwrap();
+        let text = |at: usize, name: &str| fixtures["signed"][at][name].as_str().unwrap();
+        let prove = |key: usize, seconds: u64| {
+            let issuer = Issuer {
+                name: "https://id.example/".to_owned(),
+                keys: vec![crate::jwt::key::TokenKey::of_pem(text(key, "public_key")).unwrap()],
+                published: None,
+                algorithm: None,
+                audiences: Vec::new(),
+                claims: Vec::new(),
+                fetch: crate::jwt::jwks::FetchOptions::default(),
+            };
+            let issuers = issuers_of(vec![issuer]);
+            let proven = issuers.prove(
+                text(0, "token"),
+                &TokenTerms::default(),
+                UnixMillis(seconds * 1000),
+            );
+            proven.err()
+        };
+        let expiry = 4_102_444_800;
+        assert_eq!([prove(0, 0), prove(0, expiry - 1)], [None, None]);
+        assert_eq!(prove(0, expiry), Some(TokenRejection::Expired));
+        assert_eq!(prove(6, 0), Some(TokenRejection::Signature));
+    }
+
+    fn issuers_of(issuers: Vec<Issuer>) -> Issuers {
+        Issuers::new(&[Consumer {
+            name: "app".to_owned(),
+            id: None,
+            custom_id: None,
+            groups: Vec::new(),
+            credentials: Vec::new(),
+            issuers,
+        }])
+    }
+
+    #[test]
+    fn published_keys_are_read_once_for_a_url_and_outlast_a_configuration() {
+        let issuer = |(name, url): (&str, &str)| Issuer {
+            name: name.to_owned(),
+            keys: Vec::new(),
+            published: Some(url.parse().unwrap()),
+            algorithm: None,
+            audiences: Vec::new(),
+            claims: Vec::new(),
+            fetch: crate::jwt::jwks::FetchOptions::default(),
+        };
+        let issuers =
+            |urls: [&str; 3]| issuers_of(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
+        let former = issuers(["https://a/", "https://a/", "https://b/"]);
+        assert_eq!(former.published().len(), 2);
+        let mut next = issuers(["https://a/", "https://c/", "https://c/"]);
+        next.take_over(&former);
+        let known = former.published();
+        let is_kept = |one: &Arc<PublishedKeys>| known.iter().any(|known| Arc::ptr_eq(known, one));
+        assert_eq!(next.published().iter().filter(|one| is_kept(one)).count(), 1);
+    }
+}

@@ -1,0 +1,369 @@
+//! Keys that issuers of tokens publish under a URL (JWKS, RFC 7517 §5). Who fetches them is a shell.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arc_swap::ArcSwapOption;
+use http::Uri;
+use http::uri::{PathAndQuery, Scheme};
+use thiserror::Error;
+
+use super::discovery::DiscoveryError;
+use super::jwk::Jwk;
+use super::key_misses::KeyMisses;
+use super::tenant::Tenant;
+use super::token::Token;
+use super::{discovery, jwk};
+use crate::credential::CredentialHash;
+use crate::pem::PemSource;
+use crate::rejection::TokenRejection;
+
+/// The URL of published keys: `https://HOST[:PORT]/PATH`, or `http://…` in a network of one's own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct KeysUrl {
+    /// Whether it is `https`.
+    pub tls: bool,
+    /// Host name or address; an IPv6 address stands without its brackets.
+    pub host: String,
+    /// Port.
+    pub port: u16,
+    /// Path and query.
+    pub path: PathAndQuery,
+}
+
+/// A text is no URL of published keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("invalid JWKS URL")]
+pub struct NoKeysUrl;
+
+impl FromStr for KeysUrl {
+    type Err = NoKeysUrl;
+
+    fn from_str(text: &str) -> Result<Self, NoKeysUrl> {
+        let uri: Uri = text.parse().map_err(|_| NoKeysUrl)?;
+        let tls = uri.scheme() == Some(&Scheme::HTTPS);
+        let authority = uri.authority().map_or("", |authority| authority.as_str());
+        let host = uri.host().unwrap_or_default();
+        if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || host.is_empty() || authority.contains('@') {
+            return Err(NoKeysUrl);
+        }
+        let port = match authority
+            .strip_prefix(host)
+            .and_then(|rest| rest.strip_prefix(':'))
+        {
+            Some(port) => port.parse().ok().filter(|port| *port != 0).ok_or(NoKeysUrl)?,
+            None if tls => 443,
+            None => 80,
+        };
+        let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        Ok(Self {
+            tls,
+            host: bare.unwrap_or(host).to_owned(),
+            port,
+            path: uri
+                .path_and_query()
+                .cloned()
+                .unwrap_or(PathAndQuery::from_static("/")),
+        })
+    }
+}
+
+impl KeysUrl {
+    /// The host as a request names it, with the port where the scheme does not imply it.
+    #[must_use]
+    pub fn authority(&self) -> String {
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        };
+        match (self.tls, self.port) {
+            (true, 443) | (false, 80) => host,
+            (_, port) => format!("{host}:{port}"),
+        }
+    }
+}
+
+impl fmt::Display for KeysUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}{}", self.authority(), self.path)
+    }
+}
+
+/// How an issuer's keys are fetched. The default is a plain JWKS request that trusts the system CAs.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct FetchOptions {
+    /// Set if the URL is a discovery document, which must name this issuer.
+    pub(crate) discovered_issuer: Option<String>,
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) bearer_token_file: Option<PathBuf>,
+}
+
+impl FetchOptions {
+    /// Whether the URL is an OIDC discovery document instead of a JWKS.
+    #[must_use]
+    pub fn is_discovery(&self) -> bool {
+        self.discovered_issuer.is_some()
+    }
+
+    /// The CA file or inline PEM that replaces the system CAs.
+    #[must_use]
+    pub fn ca(&self) -> Option<&Path> {
+        self.ca.as_deref()
+    }
+
+    /// The file with the bearer token for the configured URL.
+    #[must_use]
+    pub fn bearer_token_file(&self) -> Option<&Path> {
+        self.bearer_token_file.as_deref()
+    }
+}
+
+/// Omits inline PEM, which may include a private key.
+impl fmt::Debug for FetchOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FetchOptions")
+            .field("discovered_issuer", &self.discovered_issuer)
+            .field("ca", &self.ca().map(PemSource::from))
+            .field("bearer_token_file", &self.bearer_token_file)
+            .finish()
+    }
+}
+
+/// The cached keys from one URL.
+#[derive(Debug)]
+pub struct PublishedKeys {
+    url: KeysUrl,
+    options: FetchOptions,
+    /// `None` until the first successful fetch.
+    keys: ArcSwapOption<Vec<Jwk>>,
+    is_missed: AtomicBool,
+    /// Never locked for a token with a cached key.
+    misses: Mutex<KeyMisses>,
+    failure: ArcSwapOption<String>,
+}
+
+/// A document holds no keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("the JWKS document has no `keys` list with a public signing key")]
+pub struct NoKeys;
+
+impl PublishedKeys {
+    /// Creates an empty cache for the JWKS at `url`.
+    #[must_use]
+    pub fn new(url: &KeysUrl) -> Arc<Self> {
+        Self::with_options(url, &FetchOptions::default())
+    }
+
+    pub(crate) fn with_options(url: &KeysUrl, options: &FetchOptions) -> Arc<Self> {
+        Arc::new(Self {
+            url: url.clone(),
+            options: options.clone(),
+            keys: ArcSwapOption::empty(),
+            is_missed: AtomicBool::new(false),
+            misses: Mutex::default(),
+            failure: ArcSwapOption::empty(),
+        })
+    }
+
+    /// The URL of the JWKS or of the discovery document.
+    #[must_use]
+    pub fn url(&self) -> &KeysUrl {
+        &self.url
+    }
+
+    /// How the URL is fetched.
+    #[must_use]
+    pub fn options(&self) -> &FetchOptions {
+        &self.options
+    }
+
+    /// Returns the JWKS URL in the discovery `document` that was fetched from [`Self::url`].
+    ///
+    /// # Errors
+    /// The document is invalid, insecure or for another issuer.
+    pub fn discover(&self, document: &[u8]) -> Result<KeysUrl, DiscoveryError> {
+        let issuer = self.options.discovered_issuer.as_deref();
+        discovery::jwks_url(document, &self.url, issuer.ok_or(DiscoveryError::Invalid)?)
+    }
+
+    /// Marks the start of a fetch. The next [`Self::renew`] settles all key IDs missed before this call.
+    pub fn fetch_started(&self) {
+        self.is_missed.store(false, SeqCst);
+        self.misses().fetch_started();
+    }
+
+    /// Sets whether fetches are paused after a successful one. Unknown key IDs are then rejected without waiting for a fetch.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.misses().set_paused(is_paused);
+    }
+
+    /// Replaces the cached keys with those in `document`, and returns their number.
+    ///
+    /// # Errors
+    /// It has no usable key. The cache is unchanged.
+    pub fn renew(&self, document: &[u8]) -> Result<usize, NoKeys> {
+        let keys = jwk::parse(document);
+        let count = keys.len();
+        if count == 0 {
+            return Err(NoKeys);
+        }
+        let mut misses = self.misses();
+        self.keys.store(Some(Arc::new(keys)));
+        misses.fetch_succeeded();
+        self.failure.store(None);
+        Ok(count)
+    }
+
+    /// Records why a fetch failed.
+    #[doc(hidden)]
+    pub fn fetch_failed(&self, reason: String) {
+        self.failure.store(Some(reason.into()));
+    }
+
+    /// Why the last fetch failed, if it did.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.failure.load().as_deref().cloned()
+    }
+
+    /// Whether any fetch has succeeded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        self.keys.load().is_some()
+    }
+
+    /// Whether a token has needed a key that is not cached since the last call.
+    #[must_use]
+    pub fn is_missed(&self) -> bool {
+        self.is_missed.swap(false, SeqCst)
+    }
+
+    /// Verifies the signature of `token`. `tenant` is set for multi-tenant issuers.
+    pub(crate) fn verify(&self, token: &Token<'_>, tenant: Option<Tenant<'_>>) -> Result<(), TokenRejection> {
+        let cached = self.keys.load();
+        let keys = cached.as_deref().ok_or(TokenRejection::KeysUnavailable)?;
+        let id = token.key_id();
+        let is_for_tenant = |jwk: &&Jwk| match (tenant, &jwk.issuer) {
+            (Some(tenant), Some(issuer)) => tenant.accepts_key_of(issuer),
+            _ => true,
+        };
+        let named = keys
+            .iter()
+            .filter(|jwk| id.is_none() || jwk.id.is_none() || jwk.id.as_deref() == id);
+        if token.is_signed_by(named.filter(is_for_tenant).map(|jwk| &jwk.key)) {
+            return Ok(());
+        }
+        if id.is_some() && keys.iter().any(|jwk| jwk.id.as_deref() == id) {
+            return Err(TokenRejection::Signature);
+        }
+        let rejection = match id.filter(|_| keys.iter().any(|jwk| jwk.id.is_some())) {
+            // Without key IDs, a new key cannot be told from a bad signature.
+            None => TokenRejection::Signature,
+            Some(id) => {
+                let id = CredentialHash::of_key(id.as_bytes());
+                let mut misses = self.misses();
+                // A fetch that ended since `cached` was loaded may have found the key.
+                let is_current = self
+                    .keys
+                    .load()
+                    .as_deref()
+                    .is_some_and(|now| std::ptr::eq(now, keys));
+                if misses.record(id) && is_current {
+                    TokenRejection::UnknownKey
+                } else {
+                    TokenRejection::KeysUnavailable
+                }
+            }
+        };
+        self.is_missed.store(true, SeqCst);
+        Err(rejection)
+    }
+
+    fn misses(&self) -> MutexGuard<'_, KeyMisses> {
+        self.misses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn a_url_reads_back_and_says_where_to_ask() {
+        for (text, expected) in [
+            ("https://id.example/keys?p=a", ("id.example", 443, "id.example")),
+            (
+                "https://id.example:8443/keys",
+                ("id.example", 8443, "id.example:8443"),
+            ),
+            ("http://[::1]:80/", ("::1", 80, "[::1]")),
+        ] {
+            let url: KeysUrl = text.parse().unwrap();
+            assert_eq!((url.host.as_str(), url.port, url.authority().as_str()), expected);
+            assert_eq!(url.to_string().parse(), Ok(url));
+        }
+        for text in [
+            "",
+            "/keys",
+            "id.example/keys",
+            "ftp://h/k",
+            "https://u:p@h/k",
+            "https://h:0/",
+            "https://:1/",
+        ] {
+            assert_eq!(text.parse::<KeysUrl>(), Err(NoKeysUrl), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_token_is_confirmed_by_the_key_that_it_names_and_a_new_one_is_missed_once() {
+        let fixtures: Value = serde_json::from_str(include_str!("tests/tokens.json")).unwrap();
+        let signed = fixtures["signed"].as_array().unwrap();
+        let [first, second] = [0, 6].map(|at| &signed[at]);
+        let token = |fixture: &Value| fixture["token"].as_str().unwrap().to_owned();
+        let (first_token, second_token) = (token(first), token(second));
+        let [first_token, second_token] =
+            [&first_token, &second_token].map(|text| Token::read(text).unwrap());
+        let keys = PublishedKeys::new(&"https://h/".parse().unwrap());
+        assert_eq!(
+            keys.verify(&first_token, None),
+            Err(TokenRejection::KeysUnavailable)
+        );
+        let document = |jwks: &[&Value]| serde_json::json!({ "keys": jwks }).to_string();
+        let secret = serde_json::json!({ "kty": "oct", "k": "c2VjcmV0", "kid": "s" });
+        let odd = serde_json::json!({ "kty": "AKP" });
+        assert_eq!(
+            keys.renew(document(&[&secret, &odd, &first["jwk"]]).as_bytes()),
+            Ok(1)
+        );
+        assert_eq!(keys.verify(&first_token, None), Ok(()));
+        assert!(!keys.is_missed());
+        assert_eq!(
+            keys.verify(&second_token, None),
+            Err(TokenRejection::KeysUnavailable)
+        );
+        assert_eq!([keys.is_missed(), keys.is_missed()], [true, false]);
+        for broken in ["", "{}", r#"{"keys":[]}"#, &document(&[&secret])] {
+            assert_eq!(keys.renew(broken.as_bytes()), Err(NoKeys), "{broken}");
+        }
+        assert_eq!(keys.verify(&first_token, None), Ok(()), "the former keys stay");
+        assert_eq!(keys.renew(document(&[&second["jwk"]]).as_bytes()), Ok(1));
+        assert_eq!(
+            keys.verify(&first_token, None),
+            Err(TokenRejection::KeysUnavailable)
+        );
+        assert_eq!(keys.verify(&second_token, None), Ok(()));
+        keys.fetch_started();
+        assert_eq!(keys.renew(document(&[&second["jwk"]]).as_bytes()), Ok(1));
+        assert_eq!(keys.verify(&first_token, None), Err(TokenRejection::UnknownKey));
+    }
+}

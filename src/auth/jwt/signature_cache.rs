@@ -1,0 +1,147 @@
+//! Remembers successful public key verifications, which cost more than the rest of a request.
+//!
+//! An entry only states that one key signed one token, which never stops being true. Callers ask about their current keys and
+//! check times and claims on every request, so expiry and key removal need no invalidation.
+
+use std::cell::RefCell;
+use std::collections::HashSet;
+
+use sha2::{Digest as _, Sha256};
+
+use super::key::{Signed, TokenKey};
+
+/// Entries in each of the two generations: what a table of 8,192 slots holds. Both take 528 KiB.
+const GENERATION_ENTRIES: usize = 7168;
+
+/// SHA-256 of a key's fingerprint and a token's digest. The token itself is not kept.
+type Entry = [u8; 32];
+
+thread_local! {
+    /// One per thread, so that workers share no lock.
+    static CACHE: RefCell<SignatureCache> = RefCell::default();
+}
+
+/// Whether one of `keys` has signed a token with `algorithm`. The algorithm must come from the signed message.
+pub(crate) fn is_signed_by_any<'k>(
+    keys: impl Iterator<Item = &'k TokenKey> + Clone,
+    algorithm: &str,
+    signed: &Signed<'_>,
+) -> bool {
+    let mut keys = keys.filter(|key| key.is_for(algorithm));
+    let verify = |key: &TokenKey| key.confirms(algorithm, signed);
+    // An HMAC costs no more than a lookup.
+    if keys.clone().all(TokenKey::is_secret) {
+        return keys.any(verify);
+    }
+    CACHE.with_borrow_mut(|cache| cache.verify(keys, signed, verify))
+}
+
+/// Approximates least recently used eviction: when the current generation is full, the previous one is dropped.
+#[derive(Default)]
+struct SignatureCache {
+    current: HashSet<Entry>,
+    previous: HashSet<Entry>,
+}
+
+impl SignatureCache {
+    /// Failures are not cached, so only holders of valid tokens can evict entries.
+    fn verify<'k>(
+        &mut self,
+        mut keys: impl Iterator<Item = &'k TokenKey> + Clone,
+        signed: &Signed<'_>,
+        verify: impl Fn(&TokenKey) -> bool,
+    ) -> bool {
+        let token = Sha256::new().chain_update(signed.message).chain_update(b".");
+        let token = token.chain_update(signed.signature).finalize();
+        let entry = |key: &TokenKey| {
+            Sha256::new_with_prefix(key.fingerprint())
+                .chain_update(token)
+                .finalize()
+                .into()
+        };
+        if keys.clone().any(|key| self.refresh(entry(key))) {
+            return true;
+        }
+        let signer = keys.find(|key| verify(key));
+        signer.map(|key| self.insert(entry(key))).is_some()
+    }
+
+    /// Whether `entry` is cached. If so, it moves to the current generation.
+    fn refresh(&mut self, entry: Entry) -> bool {
+        if self.current.contains(&entry) {
+            return true;
+        }
+        let is_cached = self.previous.contains(&entry);
+        if is_cached {
+            self.insert(entry);
+        }
+        is_cached
+    }
+
+    fn insert(&mut self, entry: Entry) {
+        if self.current.len() == GENERATION_ENTRIES {
+            std::mem::swap(&mut self.current, &mut self.previous);
+            self.current.clear();
+        }
+        self.current.insert(entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use jsonwebtoken::DecodingKey;
+
+    use super::*;
+
+    fn key(modulus: u8) -> TokenKey {
+        TokenKey::new(DecodingKey::from_rsa_raw_components(&[modulus], &[3]), "")
+    }
+
+    /// Returns the verdict and the number of verifications. Only `key(1)` has signed anything, always with `valid`.
+    fn check(cache: &mut SignatureCache, keys: &[TokenKey], message: &str, signature: &str) -> (bool, u32) {
+        let (signer, verifications) = (key(1), Cell::new(0));
+        let signed = Signed {
+            message: message.as_bytes(),
+            signature,
+        };
+        let is_valid = cache.verify(keys.iter(), &signed, |key| {
+            verifications.set(verifications.get() + 1);
+            key.fingerprint() == signer.fingerprint() && signature == "valid"
+        });
+        (is_valid, verifications.get())
+    }
+
+    #[test]
+    fn only_the_same_token_with_the_same_key_skips_verification() {
+        let (cache, keys) = (&mut SignatureCache::default(), [key(2), key(1)]);
+        assert_eq!(check(cache, &keys, "a", "valid"), (true, 2));
+        assert_eq!(check(cache, &keys, "a", "valid"), (true, 0));
+        assert_eq!(check(cache, &[key(1)], "a", "valid"), (true, 0), "after a reload");
+        assert_eq!(
+            check(cache, &[key(2)], "a", "valid"),
+            (false, 1),
+            "after key removal"
+        );
+        assert_eq!(check(cache, &keys, "b", "valid"), (true, 2));
+        for _ in 0..2 {
+            assert_eq!(check(cache, &keys, "a", "forged"), (false, 2));
+        }
+    }
+
+    #[test]
+    fn the_size_is_bounded_and_tokens_in_use_stay_cached() {
+        let (cache, keys) = (&mut SignatureCache::default(), [key(1)]);
+        check(cache, &keys, "once", "valid");
+        check(cache, &keys, "in use", "valid");
+        for number in 0..3 * GENERATION_ENTRIES {
+            check(cache, &keys, &number.to_string(), "valid");
+            if number % 5000 == 0 {
+                assert_eq!(check(cache, &keys, "in use", "valid"), (true, 0));
+            }
+        }
+        assert!(cache.current.capacity() + cache.previous.capacity() <= 2 * GENERATION_ENTRIES);
+        assert_eq!(check(cache, &keys, "once", "valid"), (true, 1));
+    }
+}

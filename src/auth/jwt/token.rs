@@ -1,0 +1,337 @@
+//! Signed tokens: JSON Web Tokens (RFC 7519) as clients present them, and what they have to say.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use serde_json::{Map, Value};
+
+use super::claims::{Claims, RequiredClaim};
+use super::key::{Signed, TokenKey};
+use super::signature_cache::is_signed_by_any;
+use crate::credential_source::BASE64_URL;
+use crate::rejection::TokenRejection;
+use weir_rules::UnixMillis;
+
+/// Longest token that is looked at, in bytes: those with the groups of a large company have half of it.
+pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
+
+/// The fields of a header that Weir understands where it says that a reader has to: none (RFC 7515 §4.1.11).
+const CRITICAL: &str = "crit";
+
+/// Default tolerance for `nbf`. Issuers set it to their own current time, so any clock skew would reject fresh tokens.
+const NOT_BEFORE_LEEWAY: Duration = Duration::from_secs(60);
+
+/// A token as it came, which proves nothing until a key has confirmed its signature.
+pub(crate) struct Token<'t> {
+    header: Map<String, Value>,
+    claims: Map<String, Value>,
+    /// Header and claims as they are signed.
+    message: &'t str,
+    signature: &'t str,
+}
+
+/// What the tokens of a route have to say.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenTerms {
+    /// The claim, or else the field of the header, that names the issuer.
+    pub issuer_claim: String,
+    /// Which of its times are looked at.
+    pub times: TokenTimes,
+    /// How far ahead of now a token may end; `None`: it may end at any time, or never.
+    pub lifetime_max: Option<Duration>,
+    /// Tolerated clock skew for all times. `None`: 60 seconds for `nbf` only.
+    pub leeway: Option<Duration>,
+    /// Claims that tokens must have on this route.
+    pub claims: Vec<RequiredClaim>,
+}
+
+/// Which times of a token are looked at: `exp`, its end, and `nbf`, its beginning (RFC 7519 §4.1).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TokenTimes {
+    /// Those that it has.
+    #[default]
+    Present,
+    /// These, which have to be there.
+    Required {
+        /// Its end.
+        exp: bool,
+        /// Its beginning.
+        nbf: bool,
+    },
+}
+
+impl Default for TokenTerms {
+    fn default() -> Self {
+        Self {
+            issuer_claim: "iss".to_owned(),
+            times: TokenTimes::default(),
+            lifetime_max: None,
+            leeway: None,
+            claims: Vec::new(),
+        }
+    }
+}
+
+impl<'t> Token<'t> {
+    /// Reads the compact form of RFC 7515 §7.1; `None` for what is none.
+    pub(crate) fn read(text: &'t str) -> Option<Self> {
+        if text.len() > TOKEN_BYTES_MAX {
+            return None;
+        }
+        let (message, signature) = text.rsplit_once('.')?;
+        // RFC 7515 forbids padding, but AWS load balancers add it.
+        let signature = signature
+            .strip_suffix("==")
+            .or(signature.strip_suffix('='))
+            .unwrap_or(signature);
+        let (header, claims) = message.split_once('.')?;
+        let object = |part: &str| -> Option<Map<String, Value>> {
+            serde_json::from_slice(&BASE64_URL.decode(part).ok()?).ok()
+        };
+        let header = object(header)?;
+        (!header.contains_key(CRITICAL)).then_some(Self {
+            claims: object(claims)?,
+            header,
+            message,
+            signature,
+        })
+    }
+
+    /// Whom it says that it is from, in the claim or else in the field of the header that is called `claim`.
+    pub(crate) fn issuer(&self, claim: &str) -> Option<&str> {
+        let said = self.claims.get(claim).or_else(|| self.header.get(claim))?;
+        said.as_str().filter(|issuer| !issuer.is_empty())
+    }
+
+    /// The top-level claim `name`, if it is a string.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.claims.get(name)?.as_str()
+    }
+
+    /// The name of the key that has signed it, if it says one.
+    pub(crate) fn key_id(&self) -> Option<&str> {
+        self.header.get("kid")?.as_str()
+    }
+
+    /// How it says that it is signed.
+    pub(crate) fn algorithm(&self) -> Option<&str> {
+        self.header.get("alg")?.as_str()
+    }
+
+    /// Whether one of `keys` has signed it.
+    pub(crate) fn is_signed_by<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k TokenKey, IntoIter: Clone>,
+    ) -> bool {
+        let signed = Signed {
+            message: self.message.as_bytes(),
+            signature: self.signature,
+        };
+        self.algorithm()
+            .is_some_and(|algorithm| is_signed_by_any(keys.into_iter(), algorithm, &signed))
+    }
+
+    /// Whether it is for one of `audiences` (RFC 7519 §4.1.3); all are, where there are none.
+    pub(crate) fn is_for(&self, audiences: &[String]) -> bool {
+        let is_one = |said: &Value| {
+            said.as_str()
+                .is_some_and(|said| audiences.iter().any(|one| one == said))
+        };
+        audiences.is_empty()
+            || match self.claims.get("aud") {
+                Some(Value::Array(several)) => several.iter().any(is_one),
+                Some(one) => is_one(one),
+                None => false,
+            }
+    }
+
+    /// Checks `exp`, `nbf` and the remaining lifetime at `now`.
+    pub(crate) fn check_times(&self, terms: &TokenTerms, now: UnixMillis) -> Result<(), TokenRejection> {
+        // Issuers count whole seconds.
+        #[expect(clippy::cast_precision_loss, reason = "exact for the next 285 million years")]
+        let now = (now.0 / 1000) as f64;
+        let time = |name| {
+            self.claims
+                .get(name)
+                .and_then(Value::as_f64)
+                .ok_or(TokenRejection::InvalidTime)
+        };
+        let (checks_exp, checks_nbf) = match terms.times {
+            TokenTimes::Present => (self.claims.contains_key("exp"), self.claims.contains_key("nbf")),
+            TokenTimes::Required { exp, nbf } => (exp, nbf),
+        };
+        let leeway = terms.leeway.unwrap_or_default().as_secs_f64();
+        if checks_exp && time("exp")? + leeway <= now {
+            return Err(TokenRejection::Expired);
+        }
+        if checks_nbf && time("nbf")? > now + terms.leeway.unwrap_or(NOT_BEFORE_LEEWAY).as_secs_f64() {
+            return Err(TokenRejection::NotYetValid);
+        }
+        match terms.lifetime_max {
+            Some(max) if time("exp")? - now > max.as_secs_f64() + leeway => Err(TokenRejection::Lifetime),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the claims. Call this only after verifying the signature.
+    pub(crate) fn into_claims(self) -> Claims {
+        Claims::new(self.claims)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(claims: &Value) -> String {
+        let part = |json: &Value| BASE64_URL.encode(json.to_string());
+        format!(
+            "{}.{}.",
+            part(&serde_json::json!({ "alg": "HS256", "kid": "k1" })),
+            part(claims)
+        )
+    }
+
+    #[test]
+    fn a_token_holds_from_its_beginning_until_its_end() {
+        let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
+        let token = Token::read(&text).unwrap();
+        let required = |exp, nbf| TokenTimes::Required { exp, nbf };
+        for (times, lifetime_max, expected) in [
+            (TokenTimes::Present, None, [false, true, true, false]),
+            (required(true, false), None, [true, true, true, false]),
+            (required(false, true), None, [false, true, true, true]),
+            (required(false, false), None, [true; 4]),
+            (TokenTimes::Present, Some(50), [false, false, true, false]),
+        ] {
+            let terms = TokenTerms {
+                times,
+                lifetime_max: lifetime_max.map(Duration::from_secs),
+                leeway: Some(Duration::ZERO),
+                ..TokenTerms::default()
+            };
+            let holds = [99_999, 100_000, 199_999, 200_000]
+                .map(|now| token.check_times(&terms, UnixMillis(now)).is_ok());
+            assert_eq!(holds, expected, "{terms:?}");
+        }
+    }
+
+    #[test]
+    fn leeway_extends_expiry_only_when_configured() {
+        let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
+        let token = Token::read(&text).unwrap();
+        for (leeway, first, last) in [(None, 40, 199), (Some(5), 95, 204)] {
+            let terms = TokenTerms {
+                leeway: leeway.map(Duration::from_secs),
+                ..TokenTerms::default()
+            };
+            assert_eq!(
+                [first - 1, first, last, last + 1]
+                    .map(|now| token.check_times(&terms, UnixMillis(now * 1000))),
+                [
+                    Err(TokenRejection::NotYetValid),
+                    Ok(()),
+                    Ok(()),
+                    Err(TokenRejection::Expired)
+                ]
+            );
+        }
+    }
+
+    #[test]
+    fn a_time_that_has_to_be_there_is_a_number() {
+        let now = UnixMillis(1);
+        for (claims, present, required) in [
+            (serde_json::json!({}), true, false),
+            (serde_json::json!({ "exp": "tomorrow" }), false, false),
+            (serde_json::json!({ "exp": 9.5 }), true, true),
+        ] {
+            let text = token(&claims);
+            let token = Token::read(&text).unwrap();
+            let required_exp = TokenTerms {
+                times: TokenTimes::Required {
+                    exp: true,
+                    nbf: false,
+                },
+                ..TokenTerms::default()
+            };
+            assert_eq!(
+                token.check_times(&TokenTerms::default(), now).is_ok(),
+                present,
+                "{claims}"
+            );
+            assert_eq!(
+                token.check_times(&required_exp, now).is_ok(),
+                required,
+                "{claims}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_issuer_stands_in_a_claim_or_else_in_the_header() {
+        let text = token(&serde_json::json!({ "iss": "app", "sub": 7, "empty": "" }));
+        let token = Token::read(&text).unwrap();
+        assert_eq!(
+            [token.issuer("iss"), token.issuer("kid")],
+            [Some("app"), Some("k1")]
+        );
+        assert_eq!(
+            [token.issuer("sub"), token.issuer("empty"), token.issuer("no")],
+            [None; 3]
+        );
+    }
+
+    #[test]
+    fn what_is_no_token_is_told_from_one() {
+        let good = token(&serde_json::json!({}));
+        assert!(Token::read(&good).is_some());
+        let critical = format!(
+            "{}.{}.",
+            BASE64_URL.encode(r#"{"crit":["b64"]}"#),
+            BASE64_URL.encode("{}")
+        );
+        let long = format!("{good}{}", "a".repeat(TOKEN_BYTES_MAX));
+        for text in [
+            "",
+            "a.b",
+            "a.b.c",
+            "e30",
+            "e30.e30",
+            "W10.e30.",
+            "e30.e30.a.b",
+            &critical,
+            &long,
+        ] {
+            assert!(Token::read(text).is_none(), "{text:.60}");
+        }
+    }
+
+    #[test]
+    fn a_token_is_for_whom_it_names() {
+        for (claims, expected) in [
+            (serde_json::json!({ "aud": "api" }), true),
+            (serde_json::json!({ "aud": ["web", "api"] }), true),
+            (serde_json::json!({ "aud": "web" }), false),
+            (
+                serde_json::json!({ "token_use": "access", "client_id": "api" }),
+                false,
+            ),
+            (
+                serde_json::json!({ "token_use": "access", "client_id": "web" }),
+                false,
+            ),
+            (
+                serde_json::json!({ "token_use": "access", "client_id": "api", "aud": "web" }),
+                false,
+            ),
+            (serde_json::json!({ "client_id": "api" }), false),
+            (serde_json::json!({}), false),
+        ] {
+            let text = token(&claims);
+            let token = Token::read(&text).unwrap();
+            assert_eq!(token.is_for(&["api".to_owned()]), expected, "{claims}");
+            assert!(token.is_for(&[]));
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! What is wrong with a configuration, where it was written, and what to do about it.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use super::key_path::KeyPath;
+
+/// Most errors that are kept; the rest is counted. A person mends a screenful at a time.
+const ERRORS_MAX: usize = 100;
+
+/// Where a value was written.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// In a file; line and column count from 1. The whole file, where they are 0.
+    File {
+        /// The file's name as given.
+        file: Arc<str>,
+        /// Line, from 1.
+        line: usize,
+        /// Column in characters, from 1.
+        column: usize,
+    },
+    /// In an object of Kubernetes: its kind, namespace and name, such as `HTTPRoute shop/cart`.
+    Object(Arc<str>),
+    /// In a flag or the environment variable that stands for it.
+    Flag {
+        /// The flag, with its dashes.
+        flag: &'static str,
+        /// The environment variable.
+        variable: &'static str,
+    },
+    /// In an environment variable that has no flag.
+    Variable(Cow<'static, str>),
+    /// The name of the host.
+    HostName,
+    /// Nowhere: it is missing, or a default.
+    Nowhere,
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File { file, line: 0, .. } => f.write_str(file),
+            Self::File { file, line, column } => write!(f, "{file}:{line}:{column}"),
+            Self::Flag { flag, variable } => write!(f, "{flag} (or {variable})"),
+            Self::Object(name) => f.write_str(name),
+            Self::Variable(name) => f.write_str(name),
+            Self::HostName => f.write_str("hostname"),
+            Self::Nowhere => f.write_str("configuration"),
+        }
+    }
+}
+
+/// One thing that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub struct ConfigError {
+    /// Where it was written.
+    pub origin: Origin,
+    /// The key, such as `rules[0].windows[1]`; empty for the whole.
+    pub key: String,
+    /// What is wrong. Never holds a secret.
+    pub problem: String,
+    /// What to do; empty when the problem says it.
+    pub remedy: String,
+}
+
+impl fmt::Display for ConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.origin)?;
+        if !self.key.is_empty() {
+            write!(f, "{}: ", self.key)?;
+        }
+        f.write_str(&self.problem)?;
+        if !self.remedy.is_empty() {
+            write!(f, "; {}", self.remedy)?;
+        }
+        Ok(())
+    }
+}
+
+/// Everything that is wrong, in the order of the file, then of flags and variables. Never empty.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub struct ConfigErrors {
+    errors: Vec<ConfigError>,
+    /// The path of each error.
+    paths: Vec<KeyPath>,
+    omitted: usize,
+}
+
+impl ConfigErrors {
+    /// The errors; the first hundred if there are more.
+    #[must_use]
+    pub fn as_slice(&self) -> &[ConfigError] {
+        &self.errors
+    }
+
+    /// Returns the errors with the paths of their values. The path is empty for an error that arose before parsing.
+    #[doc(hidden)]
+    pub fn located(&self) -> impl Iterator<Item = (&KeyPath, &ConfigError)> {
+        self.paths.iter().zip(&self.errors)
+    }
+
+    /// How many more there are.
+    #[must_use]
+    pub fn omitted(&self) -> usize {
+        self.omitted
+    }
+}
+
+impl From<ConfigError> for ConfigErrors {
+    fn from(error: ConfigError) -> Self {
+        Self {
+            errors: vec![error],
+            paths: vec![KeyPath::default()],
+            omitted: 0,
+        }
+    }
+}
+
+impl fmt::Display for ConfigErrors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, error) in self.errors.iter().enumerate() {
+            if index > 0 {
+                f.write_str("\n")?;
+            }
+            write!(f, "{error}")?;
+        }
+        if self.omitted > 0 {
+            write!(f, "\nand {} more", self.omitted)?;
+        }
+        Ok(())
+    }
+}
+
+/// Collects errors while the rest is read on.
+#[derive(Debug, Default)]
+pub struct Report {
+    errors: std::cell::RefCell<Vec<(ConfigError, KeyPath)>>,
+}
+
+impl Report {
+    /// Notes that the value at `at` is wrong.
+    pub fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
+        let error = ConfigError {
+            origin: at.origin.clone(),
+            key: at.key.to_string(),
+            problem: problem.into(),
+            remedy: remedy.into(),
+        };
+        self.errors.borrow_mut().push((error, at.key.clone()));
+    }
+
+    /// Adds the errors that arose before parsing. One that has a key explains why that value is invalid, and replaces the
+    /// parser's errors about it. Each of the `warnings` about an invalid value is added as a hint.
+    pub(crate) fn add_causes(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
+        let mut errors = self.errors.borrow_mut();
+        let with_key = |error: &&ConfigError| !error.key.is_empty();
+        let explained: BTreeSet<_> = causes
+            .iter()
+            .filter(with_key)
+            .map(|cause| &cause.origin)
+            .collect();
+        errors.retain(|(error, _)| !explained.contains(&error.origin));
+        let invalid: BTreeSet<_> = errors.iter().map(|(error, _)| error.origin.clone()).collect();
+        let hints = warnings.into_iter().filter(|warning| !warning.key.is_empty());
+        let unlocated = |error| (error, KeyPath::default());
+        errors.extend(
+            hints
+                .filter(|warning| invalid.contains(&warning.origin))
+                .map(unlocated),
+        );
+        errors.splice(..0, causes.into_iter().map(unlocated));
+    }
+
+    /// The errors noted, sorted by where they were written, or `None`.
+    pub fn into_errors(self) -> Option<ConfigErrors> {
+        let mut errors = self.errors.into_inner();
+        errors.sort_by(|a, b| a.0.origin.cmp(&b.0.origin));
+        // What is read twice is told of once.
+        errors.dedup_by(|a, b| a.0 == b.0);
+        let omitted = errors.len().saturating_sub(ERRORS_MAX);
+        errors.truncate(ERRORS_MAX);
+        let (errors, paths): (Vec<_>, _) = errors.into_iter().unzip();
+        (!errors.is_empty()).then_some(ConfigErrors {
+            errors,
+            paths,
+            omitted,
+        })
+    }
+}
+
+/// The place of a value: where it was written and the key it has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct At {
+    /// Where it was written.
+    pub origin: Origin,
+    /// Its key.
+    pub key: KeyPath,
+}
+
+impl At {
+    /// The place of `key` in the section at this place.
+    pub fn child(&self, key: &str) -> Self {
+        Self {
+            origin: self.origin.clone(),
+            key: self.key.child(key),
+        }
+    }
+}
+
+/// The name of `names`, which are in lower case, that `text` was most likely meant to be.
+pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let text = text.to_lowercase();
+    let distance = |name: &str| strsim::damerau_levenshtein(&text, name);
+    let (wrong, name) = names
+        .into_iter()
+        .filter(|name| name.len().abs_diff(text.len()) <= 3)
+        .map(|name| (distance(name), name))
+        .min()?;
+    // A third of the letters wrong is a slip of the hand; more is another word.
+    (wrong * 3 <= name.len().max(3)).then_some(name)
+}
+
+/// [`nearest`], as a remedy; empty when none is near.
+pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
+    nearest(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
+}

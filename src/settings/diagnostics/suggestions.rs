@@ -1,0 +1,68 @@
+//! Remedies for the vocabulary and file formats of other gateways.
+
+use crate::load::layer::Node;
+use super::error::ConfigError;
+
+/// Keys of Weir, each with the names that other products use.
+const SYNONYMS: [(&str, &[&str]); 11] = [
+    (
+        "windows",
+        &["limit", "limits", "rate_limit", "requests", "quota", "period"],
+    ),
+    ("shadow", &["dry_run", "dryrun", "dry-run", "shadow_mode"]),
+    ("by", &["key", "limit_by", "per"]),
+    ("hits", &["cost", "weight"]),
+    ("overrides", &["tiers"]),
+    ("allow", &["allowlist", "whitelist"]),
+    ("deny", &["denylist", "blacklist", "blocklist"]),
+    ("exempt", &["allow", "allowlist", "whitelist"]),
+    ("targets", &["servers", "endpoints", "url"]),
+    ("upstream", &["backend", "service"]),
+    ("upstreams", &["backends", "services", "clusters"]),
+];
+
+/// Returns the key among `known` that means the same as `unknown`.
+pub(crate) fn synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
+    let mut synonyms = SYNONYMS.iter();
+    let found = synonyms.find(|(key, others)| known.contains(key) && others.contains(&unknown));
+    found.map(|(key, _)| *key)
+}
+
+/// Recognizes a file in another format, which would otherwise produce an error for each key.
+pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
+    let formats = [
+        (
+            "_format_version",
+            "this is a Kong declarative configuration",
+            "load it with --kong instead of --config, or convert it with `weir convert kong`",
+        ),
+        (
+            "apiVersion",
+            "this is a Kubernetes manifest",
+            "apply it with `kubectl`, or validate it with `weir check --manifests`",
+        ),
+    ];
+    formats.into_iter().find_map(|(key, problem, remedy)| {
+        Some(ConfigError {
+            origin: root.get(key)?.key_origin.clone(),
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        })
+    })
+}
+
+/// Returns the remedy for an `algorithm` that Weir configures with other keys or names.
+pub(crate) fn algorithm(text: &str) -> &'static str {
+    let text = text.to_ascii_lowercase();
+    let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    if mentions(&["leaky"]) {
+        "replace `algorithm` and `windows` with `rate`, `burst: 1` and `queue`"
+    } else if mentions(&["bucket", "gcra"]) {
+        "for a token bucket, replace `algorithm` and `windows` with `rate` and optionally `burst`"
+    } else if mentions(&["concurren"]) {
+        "for a concurrency limit, replace `algorithm` and `windows` with `concurrent`"
+    } else {
+        ""
+    }
+}

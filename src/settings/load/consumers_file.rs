@@ -1,0 +1,100 @@
+//! Consumers in a file of their own: who maintains them need not touch the rest, and a Secret can hold them.
+
+use std::path::PathBuf;
+
+use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
+use super::yaml_parser;
+use super::layer::{Entry, Layer, Node, Value};
+
+/// Largest file of consumers: a hundred thousand with a key each, and room to spare.
+pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;
+
+/// Most values in it.
+const NODES_MAX: usize = 2_000_000;
+
+impl Layer {
+    /// The file that `consumers_file` names, which is to be read for [`Layer::add_consumers`].
+    #[must_use]
+    pub fn consumers_file(&self) -> Option<PathBuf> {
+        let Value::Map(entries) = &self.root.value else {
+            return None;
+        };
+        let entry = entries.iter().find(|entry| &*entry.key == "consumers_file")?;
+        match &entry.node.value {
+            Value::Scalar(path) if !path.is_empty() => Some(PathBuf::from(&**path)),
+            _ => None,
+        }
+    }
+
+    /// Adds the consumers in the `text` of a file that errors call `name`. It has the key `consumers`, as the configuration
+    /// has it, and no other.
+    ///
+    /// # Errors
+    /// The text is empty, too large, not YAML, or has other keys. The consumers are not checked here.
+    pub fn add_consumers(&mut self, name: &str, text: &str) -> Result<(), ConfigErrors> {
+        let bounds = yaml_parser::Bounds {
+            bytes: CONSUMERS_FILE_BYTES_MAX,
+            nodes: NODES_MAX,
+        };
+        let root = yaml_parser::parse(name, text, bounds)?;
+        let wrong = |origin: &Origin| ConfigError {
+            origin: origin.clone(),
+            key: String::new(),
+            problem: "a consumers file must contain only a `consumers` list".to_owned(),
+            remedy: "start with `consumers:`, followed by one `- name: …` entry per consumer".to_owned(),
+        };
+        let Value::Map(entries) = root.value else {
+            return Err(wrong(&root.origin).into());
+        };
+        // A failed export leaves an empty file, or only its first line.
+        if entries
+            .iter()
+            .all(|entry| &*entry.key == "consumers" && matches!(entry.node.value, Value::Null))
+        {
+            let error = ConfigError {
+                origin: Origin::File {
+                    file: name.into(),
+                    line: 0,
+                    column: 0,
+                },
+                key: String::new(),
+                problem: "the consumers file is empty".to_owned(),
+                remedy: "write `consumers: []` if there are no consumers".to_owned(),
+            };
+            return Err(error.into());
+        }
+        for entry in entries {
+            match entry.node.value {
+                Value::List(nodes) if &*entry.key == "consumers" => {
+                    self.append_consumers(entry.key_origin, nodes);
+                }
+                _ => return Err(wrong(&entry.key_origin).into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn append_consumers(&mut self, origin: Origin, mut nodes: Vec<Node>) {
+        if !matches!(self.root.value, Value::Map(_)) {
+            self.root.value = Value::Map(Vec::new());
+        }
+        let Value::Map(entries) = &mut self.root.value else {
+            return;
+        };
+        let existing = entries.iter_mut().find(|entry| &*entry.key == "consumers");
+        match existing.map(|entry| &mut entry.node.value) {
+            Some(Value::List(list)) => list.append(&mut nodes),
+            // One alone may be written without a list; what is nothing at all is reported when it is read.
+            Some(value @ Value::Null) => *value = Value::List(nodes),
+            Some(_) => {}
+            None => entries.push(Entry {
+                key: "consumers".into(),
+                key_origin: origin.clone(),
+                node: Node {
+                    origin,
+                    value: Value::List(nodes),
+                },
+            }),
+        }
+    }
+}

@@ -1,0 +1,406 @@
+//! A partial configuration: a tree of texts, each with the place it was written, and how one such tree
+//! is laid over another.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::diagnostics::suggestions;
+use crate::diagnostics::error::{At, ConfigError, ConfigErrors, Origin};
+use crate::schema::setting::Absent;
+use crate::schema::values::Values;
+use crate::sections::root::ROOT;
+use super::yaml_parser;
+
+/// What one source says: some of the settings, unchecked. Layers are laid over one another and then
+/// read and checked by [`crate::Config::resolve`].
+#[derive(Clone, Debug)]
+pub struct Layer {
+    pub(crate) root: Node,
+    /// What could not be laid over another layer.
+    pub(crate) conflicts: Vec<ConfigError>,
+    /// Warnings that arise while layers are merged and secrets are expanded.
+    pub(crate) warnings: Vec<ConfigError>,
+    /// The files that secrets were read from.
+    pub(crate) secret_files: Vec<PathBuf>,
+}
+
+/// One value and where it was written.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Node {
+    /// The position in the input.
+    pub origin: Origin,
+    /// The contents.
+    pub value: Value,
+}
+
+/// A value as YAML has it. Scalars stay texts: whether `007` is a number is for its reader to say.
+#[derive(Clone, PartialEq)]
+pub enum Value {
+    /// No value.
+    Null,
+    /// A string, number or boolean.
+    Scalar(Arc<str>),
+    /// A sequence.
+    List(Vec<Node>),
+    /// A mapping, in the order of the input.
+    Map(Vec<Entry>),
+}
+
+/// One key of a map and its value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Entry {
+    /// The key.
+    pub key: Arc<str>,
+    /// The position of the key.
+    pub key_origin: Origin,
+    /// The value.
+    pub node: Node,
+}
+
+/// Without the texts, of which any may be a secret.
+impl fmt::Debug for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Null => f.write_str("Null"),
+            Self::Scalar(_) => f.write_str("Scalar((redacted))"),
+            Self::List(nodes) => f.debug_list().entries(nodes).finish(),
+            Self::Map(entries) => f.debug_list().entries(entries).finish(),
+        }
+    }
+}
+
+impl Default for Layer {
+    fn default() -> Self {
+        Self::of(Node::map(Origin::Nowhere))
+    }
+}
+
+impl Layer {
+    /// Reads a YAML document. `name` is what errors call the file.
+    ///
+    /// # Errors
+    /// When the text is too large, is no YAML, is nested too deeply, or has no keys at its top: beside another layer
+    /// such a file would count as an empty one. Keys and values are not checked here.
+    pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
+        let root = yaml_parser::parse(name, text, yaml_parser::BOUNDS)?;
+        if let Some(error) = suggestions::foreign_format(&root) {
+            return Err(error.into());
+        }
+        match root.value {
+            Value::Map(_) => Ok(Self::of(root)),
+            _ => Err(root.no_section().into()),
+        }
+    }
+
+    /// What `root` says, which is a map.
+    pub(crate) fn of(root: Node) -> Self {
+        Self {
+            root,
+            conflicts: Vec::new(),
+            warnings: Vec::new(),
+            secret_files: Vec::new(),
+        }
+    }
+
+    /// Sets one value by its path, such as `["sync", "tick"]`.
+    pub fn set(&mut self, path: &[&str], origin: Origin, text: &str) {
+        let value = Node::scalar(origin, text);
+        self.root.put(path, value);
+    }
+
+    /// Sets a list of values by its path.
+    pub fn set_list(&mut self, path: &[&str], origin: &Origin, texts: &[String]) {
+        self.root.put(path, Node::scalars(origin, texts));
+    }
+
+    /// Sets the one rule that `--limit` and `--limit-by` stand for: `default`, for every request.
+    pub fn set_rule(&mut self, windows: (Origin, &[String]), count_by: Option<(Origin, &str)>) {
+        let by = count_by.map(|(origin, text)| ("by", origin, text));
+        self.set_rule_with(windows, by.as_slice());
+    }
+
+    /// Like [`Layer::set_rule`], with any `keys` of a rule. `windows` may be empty if one of those is a limit.
+    pub fn set_rule_with(&mut self, windows: (Origin, &[String]), keys: &[(&str, Origin, &str)]) {
+        let (origin, texts) = windows;
+        let mut rule = Node::map(origin.clone());
+        rule.put(&["name"], Node::scalar(origin.clone(), "default"));
+        if !texts.is_empty() || keys.iter().all(|(key, ..)| *key == "by") {
+            rule.put(&["windows"], Node::scalars(&origin, texts));
+        }
+        for (key, origin, text) in keys {
+            rule.put(&[key], Node::scalar(origin.clone(), text));
+        }
+        self.root.put(&["rules"], Node::list(origin, vec![rule]));
+    }
+
+    /// Sets the one upstream that `--upstream` stands for: `default`, with these targets.
+    pub fn set_upstream(&mut self, origin: Origin, targets: &[String]) {
+        let mut upstream = Node::map(origin.clone());
+        upstream.put(&["name"], Node::scalar(origin.clone(), "default"));
+        upstream.put(&["targets"], Node::scalars(&origin, targets));
+        self.root.put(&["upstreams"], Node::list(origin, vec![upstream]));
+    }
+
+    /// Notes that what `origin` says makes no sense here.
+    pub fn refuse(&mut self, origin: Origin, problem: &str, remedy: &str) {
+        self.conflicts.push(ConfigError {
+            origin,
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        });
+    }
+
+    /// Adds a warning about what `origin` sets.
+    #[doc(hidden)]
+    pub fn warn(&mut self, origin: Origin, problem: &str, remedy: &str) {
+        self.warnings.push(ConfigError {
+            origin,
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        });
+    }
+
+    /// Whether it has no keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.root.is_empty()
+    }
+
+    /// Whether the setting `key`, such as `upstreams[0].retries.on`, has a value other than its default.
+    pub(crate) fn customizes(&self, key: &str) -> bool {
+        let root = (&self.root, Values::Keys(&ROOT), Absent::Wrong);
+        let found = key.split('.').try_fold(root, |(node, values, _), step| {
+            let (name, index) = step.split_once('[').unwrap_or((step, ""));
+            let (values, setting) = values.child(name).expect("the key is a setting");
+            let node = &node.get(name)?.node;
+            let node = match (&node.value, index.trim_end_matches(']').parse::<usize>()) {
+                (Value::List(nodes), Ok(index)) => nodes.get(index)?,
+                _ => node,
+            };
+            Some((node, values, setting?.absent))
+        });
+        found.is_some_and(|(node, values, absent)| node.differs_from_default(values, absent))
+    }
+
+    /// Where the setting `key`, such as `listen[0].tls.client_ca`, was written; else the flag that would set it, or the section
+    /// in which it would be.
+    #[must_use]
+    pub fn origin_of(&self, key: &str) -> Origin {
+        let mut node = &self.root;
+        for step in key.split('.') {
+            let (name, index) = step.split_once('[').unwrap_or((step, ""));
+            let Some(entry) = node.get(name) else {
+                // A section that flags made has the origin of one of them, which says nothing of this key.
+                let setting = key.split('[').next().unwrap_or(key).split('.');
+                let mut flags = super::arguments::arguments()
+                    .iter()
+                    .filter(|argument| argument.flag.is_some());
+                let flag = flags.find(|argument| setting.clone().eq(argument.path.iter().copied()));
+                return match flag {
+                    Some(flag) if !matches!(node.origin, Origin::File { .. }) => flag.origin(),
+                    _ => node.origin.clone(),
+                };
+            };
+            node = &entry.node;
+            let index: Option<usize> = index.strip_suffix(']').and_then(|index| index.parse().ok());
+            // A list of one may be written as its element.
+            if let (Some(index), Value::List(nodes)) = (index, &node.value) {
+                let Some(element) = nodes.get(index) else { break };
+                node = element;
+            }
+        }
+        node.origin.clone()
+    }
+
+    /// This layer over `lower`: what both say, this one decides.
+    ///
+    /// `rules`, `upstreams` and `routes` are the exception. Flags can say only the simplest of them, so a file's
+    /// rules silently replaced by one flag would be a surprise; saying both is an error.
+    #[must_use]
+    pub fn over(mut self, mut lower: Self) -> Self {
+        for key in ["rules", "upstreams", "routes"] {
+            if let (Some(upper), Some(under)) = (self.root.get(key), lower.root.get(key))
+                && !under.node.is_empty_list()
+            {
+                self.conflicts.push(ConfigError {
+                    origin: upper.node.origin.clone(),
+                    key: String::new(),
+                    problem: format!("cannot be combined with `{key}` of {}", under.key_origin),
+                    remedy: "remove one of them".to_owned(),
+                });
+            }
+        }
+        if let (Some(upper), Some(under)) = (self.root.get("listen"), lower.root.get("listen"))
+            && under.node.elements().iter().any(|one| one.get("tls").is_some())
+        {
+            let problem = format!("replaces the TLS listeners of {}", under.key_origin);
+            self.warn(
+                upper.node.origin.clone(),
+                &problem,
+                "set all listeners in the file",
+            );
+        }
+        self.conflicts.append(&mut lower.conflicts);
+        self.warnings.append(&mut lower.warnings);
+        self.secret_files.append(&mut lower.secret_files);
+        Self {
+            root: self.root.over(lower.root),
+            ..self
+        }
+    }
+}
+
+impl Node {
+    /// Returns a scalar.
+    pub fn scalar(origin: Origin, text: &str) -> Self {
+        Self {
+            origin,
+            value: Value::Scalar(text.into()),
+        }
+    }
+
+    /// Returns an empty mapping.
+    pub fn map(origin: Origin) -> Self {
+        Self {
+            origin,
+            value: Value::Map(Vec::new()),
+        }
+    }
+
+    fn list(origin: Origin, nodes: Vec<Self>) -> Self {
+        Self {
+            origin,
+            value: Value::List(nodes),
+        }
+    }
+
+    fn scalars(origin: &Origin, texts: &[String]) -> Self {
+        let nodes = texts.iter().map(|text| Self::scalar(origin.clone(), text));
+        Self::list(origin.clone(), nodes.collect())
+    }
+
+    /// What kind of value it is, for messages.
+    pub fn kind(&self) -> &'static str {
+        match self.value {
+            Value::Null => "no value",
+            Value::Scalar(_) => "a single value",
+            Value::List(_) => "a list",
+            Value::Map(_) => "a mapping",
+        }
+    }
+
+    /// The error for a value that should be a mapping.
+    pub(crate) fn no_section(&self) -> ConfigError {
+        ConfigError {
+            origin: self.origin.clone(),
+            key: String::new(),
+            problem: format!("expected a mapping, found {}", self.kind()),
+            remedy: "add indented `KEY: VALUE` lines below it".to_owned(),
+        }
+    }
+
+    /// The place of this node under `key`.
+    pub fn at(&self, key: crate::diagnostics::key_path::KeyPath) -> At {
+        At {
+            origin: self.origin.clone(),
+            key,
+        }
+    }
+
+    /// Returns whether it is null or an empty list.
+    pub fn is_empty_list(&self) -> bool {
+        matches!(&self.value, Value::Null) || matches!(&self.value, Value::List(nodes) if nodes.is_empty())
+    }
+
+    /// Whether it is null, an empty list or an empty mapping.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.is_empty_list() || matches!(&self.value, Value::Map(entries) if entries.is_empty())
+    }
+
+    /// The items of a list. Any other value counts as a list of one.
+    pub(crate) fn elements(&self) -> &[Self] {
+        match &self.value {
+            Value::List(nodes) => nodes,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    pub(crate) fn as_text(&self) -> Option<&str> {
+        match &self.value {
+            Value::Scalar(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    fn differs_from_default(&self, values: Values, absent: Absent) -> bool {
+        if let Value::Map(entries) = &self.value {
+            return entries.iter().any(|entry| match values.child(&entry.key) {
+                Some((values, Some(key))) => entry.node.differs_from_default(values, key.absent),
+                _ => true,
+            });
+        }
+        let texts: Option<Vec<_>> = self.elements().iter().map(Self::as_text).collect();
+        let text = texts.map(|texts| texts.join(", "));
+        let is_default = matches!(absent, Absent::Is(default) if text.as_deref() == Some(default.trim_matches(['[', ']'])));
+        !self.is_empty() && !is_default && !matches!(text.as_deref(), Some("off" | "false"))
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<&Entry> {
+        match &self.value {
+            Value::Map(entries) => entries.iter().find(|entry| &*entry.key == key),
+            _ => None,
+        }
+    }
+
+    /// Puts `node` at `path`, making the maps on the way.
+    fn put(&mut self, path: &[&str], node: Self) {
+        let Some((key, rest)) = path.split_first() else {
+            *self = node;
+            return;
+        };
+        if !matches!(self.value, Value::Map(_)) {
+            self.value = Value::Map(Vec::new());
+        }
+        let Value::Map(entries) = &mut self.value else {
+            return;
+        };
+        let index = entries.iter().position(|entry| &*entry.key == *key);
+        let index = index.unwrap_or_else(|| {
+            entries.push(Entry {
+                key: (*key).into(),
+                key_origin: node.origin.clone(),
+                node: Self::map(node.origin.clone()),
+            });
+            entries.len() - 1
+        });
+        entries[index].node.put(rest, node);
+    }
+
+    fn over(self, lower: Self) -> Self {
+        match (self.value, lower.value) {
+            (Value::Map(upper), Value::Map(mut under)) => {
+                for entry in upper {
+                    match under.iter_mut().find(|other| other.key == entry.key) {
+                        Some(other) => {
+                            let below = std::mem::replace(&mut other.node, Node::map(Origin::Nowhere));
+                            other.node = entry.node.over(below);
+                        }
+                        None => under.push(entry),
+                    }
+                }
+                Self {
+                    origin: lower.origin,
+                    value: Value::Map(under),
+                }
+            }
+            (value, _) => Self {
+                origin: self.origin,
+                value,
+            },
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A merged layer to a [`Config`], or everything that is wrong with it.
+
+use std::net::IpAddr;
+
+use crate::Config;
+use crate::diagnostics::error::{ConfigErrors, Report};
+use crate::model::proxy::DownstreamConfig;
+use crate::schema::section_reader::Section;
+use crate::sections::traffic;
+use crate::sections::limiter::{limits, ratelimit, snapshot};
+use crate::sections::observability::{access_log, log, tracing};
+use crate::sections::replication::{bounded, cluster, sync};
+use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, reload};
+use crate::sections::syntax::path;
+use crate::sections::traffic::Names;
+use super::layer::Layer;
+
+/// What a node knows of where it runs, read by the shell; defaults follow from it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Surroundings {
+    /// `POD_NAME` of the Kubernetes downward API: the node id unless one is given.
+    pub pod_name: Option<String>,
+    /// `POD_IP`: advertised when gossip listens on every address.
+    pub pod_ip: Option<IpAddr>,
+    /// Name of the host: the node id when nothing else gives one.
+    pub host_name: Option<String>,
+    /// Processors available: one worker each.
+    pub processors: Option<usize>,
+    /// Somebody says where the servers of `service:` targets are, as who watches Kubernetes does.
+    pub services: bool,
+}
+
+/// Reads and checks a whole configuration.
+pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
+    let report = Report::default();
+    let mut root = Section::open(&layer.root, crate::diagnostics::key_path::KeyPath::default(), &report);
+    let node_id = node_id::read(&mut root, surroundings, &report);
+    let mut names = Names::default();
+    let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
+    names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
+    let admin = admin::read(&mut root, &listen, &report);
+    let cluster = cluster::read(&mut root, surroundings, &report);
+    let sync = sync::read(&mut root);
+    let bounded = bounded::read(&mut root, &cluster, &sync, &report);
+    let (mut limits, everywhere, table_size_origin) = limits::read(&mut root, &report);
+    let taken = [
+        (
+            "the proxy",
+            listen.iter().map(|found| found.value.address).collect(),
+        ),
+        ("the admin API", vec![admin.listen]),
+    ];
+    let ratelimit = ratelimit::read(&mut root, &taken, (sync.mode, &bounded), &report);
+    let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
+    // A node may serve other proxies only, or what is in the cluster's objects.
+    let may_forward_nothing = root.is_section("ratelimit") || kubernetes.enabled;
+    let modes = (sync.mode, &bounded);
+    let traffic = traffic::read(
+        &mut root,
+        names,
+        modes,
+        everywhere,
+        may_forward_nothing,
+        surroundings,
+        &report,
+    );
+    limits.exempt = traffic.exempt;
+    limits.deny = traffic.deny;
+    limits.rules = traffic.rules;
+    limits.rules.extend(ratelimit.rules().map(Into::into));
+    let snapshot_at = root.at_of("limits").child("snapshot");
+    snapshot::check(&snapshot_at, &limits, &sync, &report);
+    let consumers_file = root.value("consumers_file", path).map(|found| found.value);
+    let (proxy, address_header) = proxy::read(&mut root, surroundings);
+    let access_log = access_log::read(&mut root);
+    let tracing = tracing::read(&mut root);
+    listeners::check_trust(&listen, &forward_auth, &proxy, &report);
+    let log = log::read(&mut root);
+    let reload = reload::read(&mut root);
+    root.finish();
+    report.add_causes(layer.conflicts.clone(), layer.warnings.clone());
+    if let Some(errors) = report.into_errors() {
+        return Err(errors);
+    }
+    Ok(Config {
+        node_id: node_id.expect("a missing node id was reported"),
+        listen: listen.into_iter().map(|found| found.value).collect(),
+        admin,
+        cluster,
+        sync,
+        bounded,
+        limits,
+        consumer_groups: traffic.consumer_groups,
+        consumers: traffic.consumers.into(),
+        consumers_file,
+        ratelimit,
+        dns: traffic.dns,
+        upstreams: traffic.upstreams,
+        routing: traffic.routing,
+        routes: traffic.routes.into(),
+        proxy,
+        downstream: DownstreamConfig {
+            address_header,
+            forward_auth,
+        },
+        access_log,
+        tracing,
+        log,
+        reload,
+        kubernetes,
+        tenancy,
+        counter_names: crate::model::counter_names::CounterNames::default(),
+        extensions: traffic.extensions,
+        secret_files: layer.secret_files.clone(),
+        table_size_origin,
+    })
+}

@@ -1,0 +1,463 @@
+//! References to environment variables and files in secret settings: `${NAME}`, `${env:NAME}` and `${file:PATH}`.
+//!
+//! A reference is expanded only where the settings reference redacts the value, so no output shows it. Expansion is a
+//! separate step that takes the names of the operator's files: Kubernetes objects and admin requests never pass through it.
+
+
+#[cfg(feature = "gateway")]
+mod escaping;
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+
+use regex::{Captures, Regex};
+use sha2::{Digest as _, Sha256};
+
+use crate::diagnostics::error::{ConfigError, Origin};
+use crate::operations::cluster_digest::hex;
+use crate::schema::forms::{Form, Hides};
+use crate::schema::setting::{Key, References};
+use crate::schema::values::Values;
+use crate::sections::root::ROOT;
+use crate::text::scalars::{Wrong, shown, wrong};
+use super::layer::{Layer, Node, Value};
+
+/// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
+const SECRET_FILE_BYTES_MAX: usize = 2 << 20;
+
+/// Bound on all expanded values together, because many settings can refer to one large file.
+const EXPANDED_BYTES_MAX: usize = 64 << 20;
+
+/// Settings whose text commonly contains `${…}` with another meaning: scripts and capture groups.
+const OWN_SYNTAX: [&str; 2] = ["body", "replacement"];
+
+static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"(?x) (?<escape>\$)? \$\{ (?:
+        (?<bare>[A-Z_][A-Z0-9_]*) | env:(?<variable>[A-Za-z_][A-Za-z0-9_]*) | file:(?<file>[^}]+) ) \}";
+    Regex::new(pattern).expect("a valid pattern")
+});
+
+/// Shell syntax that is not a [`REFERENCE`], such as `$NAME`, `${name}` and `${NAME:-default}`.
+static SHELL_VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"\$\{[A-Za-z_][^}]*\}|(?:^|[ :=])\$[A-Z][A-Z0-9_]+$").expect("a valid pattern")
+});
+
+/// A whole credential that looks like a mistyped variable or a template: `$name`, `${NAME`, `%NAME%`, `<name>` or `__NAME__`. It can
+/// also be a real secret, so it only causes a warning.
+static LIKELY_PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"(?x-u) ^(?:base64:)? (?:
+        \$[{(]? [A-Za-z_][\w:./-]* [})]? | \{[A-Z_][A-Z0-9_]*\} | %[A-Za-z_]\w*% | <[A-Za-z_][\w\x20-]*> | __[A-Z][A-Z0-9_]*__ )$";
+    Regex::new(pattern).expect("a valid pattern")
+});
+
+/// Parts of the names of headers and query parameters that carry a credential.
+const CREDENTIAL_NAMES: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
+
+/// A whole value in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"^(?:\$\{[^{}]*\}|\$?\{\{.*\}\}|\$\([A-Z0-9_]+\)|\{(?:\$|env\.|file\.|vault://)[^{}]+\})$";
+    Regex::new(pattern).expect("a valid pattern")
+});
+
+/// Rejects a credential that is only a placeholder, which anyone who has seen the configuration could use.
+pub(crate) fn reject_placeholder(text: &str) -> Result<(), Wrong> {
+    if text.starts_with(['$', '{']) && PLACEHOLDER.is_match(text) {
+        return wrong(
+            "the secret is an unexpanded placeholder",
+            "set the value itself, or use `${UPPERCASE_NAME}`, `${env:NAME}` or `${file:PATH}` in the \
+             configuration file",
+        );
+    }
+    Ok(())
+}
+
+/// Access to the environment and the file system, provided by the caller.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct SecretSources<'s> {
+    /// Looks up an environment variable.
+    pub variable: &'s dyn Fn(&str) -> Option<OsString>,
+    /// Reads at most the given number of bytes from a file.
+    pub file: &'s dyn Fn(&Path, usize) -> io::Result<Vec<u8>>,
+}
+
+impl SecretSources<'_> {
+    /// Reads the secret in the file at `path`.
+    ///
+    /// # Errors
+    /// The file is unreadable, too large, empty or not text. The message never includes its content.
+    pub fn read_file(self, path: &Path) -> Result<String, String> {
+        let name = format!("secret file `{}`", shown(&path.to_string_lossy()));
+        match (self.file)(path, SECRET_FILE_BYTES_MAX + 1) {
+            Ok(bytes) if bytes.len() > SECRET_FILE_BYTES_MAX => Err(format!("{name} exceeds 2 MiB")),
+            Ok(bytes) => decode(&name, &bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!("{name} not found")),
+            Err(error) => Err(format!("cannot read {name}: {error}")),
+        }
+    }
+
+    fn read_variable(self, variable: &str) -> Result<String, String> {
+        let name = format!("environment variable `{}`", shown(variable));
+        let value = (self.variable)(variable).ok_or_else(|| format!("{name} is not set"))?;
+        decode(&name, value.as_encoded_bytes())
+    }
+}
+
+/// Removes the byte order mark and the final line breaks that editors and `echo` add.
+fn decode(name: &str, bytes: &[u8]) -> Result<String, String> {
+    let text = std::str::from_utf8(bytes)
+        .ok()
+        .filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| format!("{name} is not UTF-8 text"))?;
+    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    if text.trim().is_empty() {
+        return Err(format!("{name} is empty"));
+    }
+    Ok(text.to_owned())
+}
+
+impl Layer {
+    /// Expands the references in values that come from the configuration `files`. Failures are reported by
+    /// [`Config::resolve`](crate::Config::resolve), together with all other errors.
+    ///
+    /// `is_unused` selects, by key, the settings that the caller only validates. If such a secret is unavailable, it gets a
+    /// predictable stand-in and a warning, so the caller must never serve requests with it.
+    #[doc(hidden)]
+    pub fn expand_secrets(
+        &mut self,
+        files: &[&str],
+        sources: SecretSources<'_>,
+        is_unused: fn(&str) -> bool,
+    ) {
+        let mut expander = Expander {
+            files,
+            is_unused,
+            sources,
+            cache: HashMap::new(),
+            bytes: 0,
+            path: String::new(),
+            errors: &mut self.conflicts,
+            warnings: &mut self.warnings,
+            secret_files: &mut self.secret_files,
+        };
+        expander.visit(&mut self.root, Place::root());
+    }
+
+    /// Sets the setting at `path` to the secret in `file`.
+    #[doc(hidden)]
+    pub fn set_from_file(&mut self, path: &[&str], origin: Origin, file: &Path, sources: SecretSources<'_>) {
+        self.secret_files.push(file.to_owned());
+        let secret = sources.read_file(file).unwrap_or_else(|problem| {
+            self.conflicts.push(ConfigError {
+                origin: origin.clone(),
+                key: path.join("."),
+                problem,
+                remedy: String::new(),
+            });
+            String::new()
+        });
+        self.set(path, origin, &secret);
+    }
+}
+
+/// Returns a valid value of `form` that differs for each `text`, because some secrets must be unique.
+fn stand_in(form: &Form, text: &str) -> String {
+    let mut examples = form.fits.iter();
+    let example = examples.find(|example| form.shown(example) != **example);
+    match example.copied().unwrap_or_default() {
+        pem if pem.contains('\n') => pem.to_owned(),
+        example => {
+            let prefix = example.trim_end_matches(|c| !":=}".contains(c));
+            format!("{prefix}{}", hex(&Sha256::digest(text)))
+        }
+    }
+}
+
+/// Returns the length of the prefix of `text` that is not redacted, and therefore not expanded.
+fn public_bytes(form: &Form, text: &str) -> usize {
+    match form.hides {
+        Hides::Behind(public) => public(text).len(),
+        Hides::All | Hides::Nothing => 0,
+    }
+}
+
+/// Returns the references in `text`, including escaped ones.
+fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
+    REFERENCE.captures_iter(text).filter(move |found| {
+        let span = found.get_match().range();
+        let is_word = |c: char| c.is_ascii_alphanumeric();
+        // Generated passwords can contain such a sequence by chance.
+        let is_in_word = text[..span.start].ends_with(is_word) || text[span.end..].starts_with(is_word);
+        found.name("bare").is_none() || !is_in_word
+    })
+}
+
+/// The setting that a node belongs to.
+#[derive(Clone, Copy)]
+struct Place {
+    values: Values,
+    name: &'static str,
+    references: References,
+}
+
+impl Place {
+    fn root() -> Self {
+        Self {
+            values: Values::Keys(&ROOT),
+            name: "",
+            references: References::Value,
+        }
+    }
+
+    /// Returns the form of this setting if references are expanded in it.
+    fn expanded_form(self) -> Option<&'static Form> {
+        let form = self.values.secret_form();
+        form.filter(|_| self.references != References::Literal)
+    }
+
+    fn below(self, values: Values, key: Option<&'static Key>) -> Self {
+        let references = match (self.references, key) {
+            (References::Literal | References::Forwarded, _) | (_, None) => self.references,
+            (_, Some(key)) if !key.in_file => References::Literal,
+            (_, Some(key)) => key.references,
+        };
+        Self {
+            values,
+            name: key.map_or(self.name, |key| key.name),
+            references,
+        }
+    }
+}
+
+struct Expander<'e> {
+    files: &'e [&'e str],
+    sources: SecretSources<'e>,
+    is_unused: fn(&str) -> bool,
+    /// Results by reference, so that all uses get the same value even if a file changes meanwhile.
+    cache: HashMap<String, Result<Arc<str>, String>>,
+    bytes: usize,
+    /// The key of the current node, such as `rules[0].exempt[1]`.
+    path: String,
+    errors: &'e mut Vec<ConfigError>,
+    warnings: &'e mut Vec<ConfigError>,
+    secret_files: &'e mut Vec<PathBuf>,
+}
+
+impl Expander<'_> {
+    fn visit(&mut self, node: &mut Node, place: Place) {
+        let length = self.path.len();
+        match &mut node.value {
+            Value::Scalar(text) if text.contains('$') || text.starts_with(['{', '%', '<', '_']) => {
+                let text = Arc::clone(text);
+                self.visit_scalar(node, &text, place);
+            }
+            Value::Null | Value::Scalar(_) => {}
+            Value::List(nodes) => {
+                let expanded = Vec::with_capacity(nodes.len());
+                for (index, mut element) in std::mem::replace(nodes, expanded).into_iter().enumerate() {
+                    let was_scalar = matches!(element.value, Value::Scalar(_));
+                    self.path.extend(["[", &index.to_string(), "]"]);
+                    self.visit(&mut element, place);
+                    self.path.truncate(length);
+                    match element.value {
+                        Value::List(lines) if was_scalar => nodes.extend(lines),
+                        _ => nodes.push(element),
+                    }
+                }
+            }
+            Value::Map(entries) => {
+                for entry in entries {
+                    let Some((values, key)) = place.values.child(&entry.key) else {
+                        continue;
+                    };
+                    self.path
+                        .extend([if length == 0 { "" } else { "." }, &shown(&entry.key)]);
+                    self.visit(&mut entry.node, place.below(values, key));
+                    self.path.truncate(length);
+                }
+            }
+        }
+    }
+
+    fn visit_scalar(&mut self, node: &mut Node, text: &str, place: Place) {
+        if !matches!(&node.origin, Origin::File { file, .. } if self.files.contains(&&**file)) {
+            return;
+        }
+        let Some(form) = place.expanded_form() else {
+            if REFERENCE.is_match(text) && !OWN_SYNTAX.contains(&place.name) {
+                self.warn_not_secret(&node.origin);
+            }
+            return;
+        };
+        if place.references == References::Forwarded && self.is_literal_text(text) {
+            let warning = self.message(
+                &node.origin,
+                "`${…}` is sent literally, because the variable is not set",
+                "set it, or write `$${` for a literal `${`",
+            );
+            return self.warnings.push(warning);
+        }
+        let is_whole = REFERENCE
+            .captures(text)
+            .is_some_and(|found| found[0].len() == text.len() && found.name("escape").is_none());
+        let expanded = if is_whole {
+            self.expand_whole(text, form, place.references, &node.origin)
+        } else {
+            self.expand_parts(text, form, place.references, &node.origin)
+        };
+        match expanded {
+            Ok(value) => node.value = value,
+            Err(Wrong { problem, .. }) if (self.is_unused)(&self.path) => {
+                let warning = self.message(&node.origin, format!("not validated: {problem}"), "");
+                self.warnings.push(warning);
+                node.value = Value::Scalar(stand_in(form, text).into());
+            }
+            Err(Wrong { problem, remedy }) => {
+                let error = self.message(&node.origin, problem, remedy);
+                self.errors.push(error);
+            }
+        }
+    }
+
+    /// Whether a forwarded value stays as it is written: it is no credential, has only references of the form `${NAME}`, and one of
+    /// them is unset. Such text is valid in 0.3.0.
+    fn is_literal_text(&self, text: &str) -> bool {
+        let name = self
+            .path
+            .rsplit('.')
+            .next()
+            .unwrap_or_default()
+            .to_ascii_lowercase();
+        let is_unset = |found: Captures<'_>| {
+            found.name("escape").is_none() && (self.sources.variable)(&found["bare"]).is_none()
+        };
+        !CREDENTIAL_NAMES.iter().any(|part| name.contains(part))
+            && REFERENCE
+                .captures_iter(text)
+                .all(|found| found.name("bare").is_some())
+            && REFERENCE.captures_iter(text).any(is_unset)
+    }
+
+    /// Expands a value that is a single reference.
+    fn expand_whole(
+        &mut self,
+        reference: &str,
+        form: &Form,
+        references: References,
+        origin: &Origin,
+    ) -> Result<Value, Wrong> {
+        let secret = self.read(&REFERENCE.captures(reference).expect("the caller matched it"))?;
+        if matches!(form.hides, Hides::Behind(public) if public(&secret).len() == secret.len()) {
+            return wrong(
+                format!("the value of `{}` is not a secret", shown(reference)),
+                "a reference can hold PEM, a query or a header value; write file paths, addresses and names \
+                 directly",
+            );
+        }
+        if references != References::Lines {
+            return Ok(Value::Scalar(secret));
+        }
+        let lines = secret.lines().map(str::trim);
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let lines: Vec<_> = lines.map(|line| Node::scalar(origin.clone(), line)).collect();
+        self.reserve(lines.len() * size_of::<Node>())?;
+        if lines.is_empty() {
+            return wrong(
+                format!("`{}` has only comments", shown(reference)),
+                "add an entry",
+            );
+        }
+        Ok(Value::List(lines))
+    }
+
+    /// Expands the references in the redacted part of `text`.
+    fn expand_parts(
+        &mut self,
+        text: &str,
+        form: &Form,
+        references: References,
+        origin: &Origin,
+    ) -> Result<Value, Wrong> {
+        let (public, hidden) = text.split_at(public_bytes(form, text));
+        if REFERENCE.is_match(public) {
+            self.warn_not_secret(origin);
+        }
+        let (mut expanded, mut done, mut has_other_syntax) = (public.to_owned(), 0, false);
+        for found in references_in(hidden) {
+            let span = found.get_match().range();
+            has_other_syntax |= SHELL_VARIABLE.is_match(&hidden[done..span.start]);
+            expanded.push_str(&hidden[done..span.start]);
+            match found.name("escape") {
+                Some(_) => expanded.push_str(&found[0][1..]),
+                None => expanded.push_str(&self.read(&found)?),
+            }
+            done = span.end;
+        }
+        expanded.push_str(&hidden[done..]);
+        // Forwarded values have variables of their own, such as `$(claims.sub)`.
+        has_other_syntax |= references != References::Forwarded
+            && done == 0
+            && LIKELY_PLACEHOLDER.is_match(hidden.trim_start_matches('='));
+        if has_other_syntax || SHELL_VARIABLE.is_match(&hidden[done..]) {
+            let warning = self.message(
+                origin,
+                "the value resembles a variable, but is used literally",
+                "use `${env:NAME}` to read a variable",
+            );
+            self.warnings.push(warning);
+        }
+        Ok(Value::Scalar(expanded.into()))
+    }
+
+    fn read(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, Wrong> {
+        self.reserve(0)?;
+        let file = reference.name("file").map(|path| Path::new(path.as_str()));
+        let variable = reference.name("bare").or(reference.name("variable"));
+        let secret = self.cache.entry(reference[0].to_owned()).or_insert_with(|| {
+            self.secret_files.extend(file.map(Path::to_owned));
+            let secret = match file {
+                Some(path) => self.sources.read_file(path),
+                None => self
+                    .sources
+                    .read_variable(variable.map_or("", |name| name.as_str())),
+            };
+            secret.map(Arc::from)
+        });
+        let remedy = variable.map_or("", |_| "set it, or write `$${` for a literal `${`");
+        let secret = secret.clone().or_else(|problem| wrong(problem, remedy))?;
+        self.reserve(secret.len())?;
+        Ok(secret)
+    }
+
+    fn reserve(&mut self, bytes: usize) -> Result<(), Wrong> {
+        self.bytes = self.bytes.saturating_add(bytes);
+        if self.bytes > EXPANDED_BYTES_MAX {
+            return wrong(
+                "the expanded secrets exceed 64 MiB",
+                "set shared values once, in `all_routes`",
+            );
+        }
+        Ok(())
+    }
+
+    fn warn_not_secret(&mut self, origin: &Origin) {
+        let warning = self.message(
+            origin,
+            "`${…}` is used literally, because only secrets are read from variables and files",
+            "write the value directly, or render the file with a tool such as `envsubst`",
+        );
+        self.warnings.push(warning);
+    }
+
+    fn message(&self, origin: &Origin, problem: impl Into<String>, remedy: impl Into<String>) -> ConfigError {
+        ConfigError {
+            origin: origin.clone(),
+            key: self.path.clone(),
+            problem: problem.into(),
+            remedy: remedy.into(),
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! YAML text to a tree of texts with their lines and columns.
+//!
+//! Works on the parser's events, not through serde: serde stops at the first error and does not know
+//! where a key stood. Bounds size, nesting and what aliases unfold to, so that no file can exhaust
+//! memory.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
+
+use crate::diagnostics::error::{ConfigError, Origin};
+use crate::yaml::Budget;
+use super::layer::{Entry, Node, Value};
+pub use crate::yaml::Bounds;
+
+/// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
+pub const FILE_BYTES_MAX: usize = 8 << 20;
+
+/// Most values after aliases are unfolded: a small file of nested aliases would otherwise grow without
+/// limit ("billion laughs"). Ten thousand routes with their upstreams, some twenty values each, are less than half of it.
+const NODES_MAX: usize = 500_000;
+
+/// The key under which a section takes over the keys of others (<https://yaml.org/type/merge.html>).
+const MERGE: &str = "<<";
+
+/// Most texts that the values of one file share. Keys and common values appear early, and a larger set would only hold unique ones.
+const SHARED_TEXTS_MAX: usize = 1024;
+
+/// Those of a configuration.
+pub(crate) const BOUNDS: Bounds = Bounds {
+    bytes: FILE_BYTES_MAX,
+    nodes: NODES_MAX,
+};
+
+/// Reads one YAML document; an empty one is an empty map.
+pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
+    let documents = parse_documents(name, text, bounds)?;
+    if let Some(second) = documents.get(1) {
+        return Err(ConfigError {
+            origin: second.begins.clone(),
+            key: String::new(),
+            problem: "multiple YAML documents are not supported".to_owned(),
+            remedy: "use one document per file".to_owned(),
+        });
+    }
+    let first = documents.into_iter().next();
+    Ok(first.map_or_else(|| Node::map(Origin::Nowhere), |document| document.root))
+}
+
+/// One of the documents of a file.
+pub struct Document {
+    /// Where it begins: at its dashes, if it has them.
+    pub begins: Origin,
+    /// What it says; a map where it says nothing.
+    pub root: Node,
+}
+
+/// Reads all YAML documents of a text.
+pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
+    let mut builder = Builder::new(name);
+    let mut budget = Budget::new(bounds);
+    if let Err(exceeded) = budget.begin(text) {
+        return Err(builder.error(builder.origin(1, 1), &exceeded.to_string(), ""));
+    }
+    for next in Parser::new_from_str(text) {
+        let (event, span) = next.map_err(|error| builder.syntax_error(&error, text))?;
+        let origin = builder.origin_of(span.start);
+        if let Err(exceeded) = budget.count(&event) {
+            return Err(builder.error(origin, &exceeded.to_string(), ""));
+        }
+        builder.event(event, origin)?;
+    }
+    Ok(builder.documents)
+}
+
+/// A list or map whose end has not come yet.
+struct Open {
+    node: Node,
+    /// The key that waits for its value.
+    key: Option<(Arc<str>, Origin)>,
+    /// The maps whose keys this one takes over where it has none of its own. The first that has a key decides.
+    merged: Vec<Node>,
+    anchor: usize,
+}
+
+impl Open {
+    /// The whole of it, with the keys that it takes over.
+    fn close(self) -> Node {
+        let Self { mut node, merged, .. } = self;
+        if let Value::Map(entries) = &mut node.value
+            && !merged.is_empty()
+        {
+            let mut known: HashSet<_> = entries.iter().map(|entry| Arc::clone(&entry.key)).collect();
+            let others = merged.into_iter().flat_map(|map| match map.value {
+                Value::Map(entries) => entries,
+                Value::Null | Value::Scalar(_) | Value::List(_) => Vec::new(),
+            });
+            entries.extend(others.filter(|entry| known.insert(Arc::clone(&entry.key))));
+        }
+        match &mut node.value {
+            Value::List(nodes) => trim(nodes),
+            Value::Map(entries) => trim(entries),
+            Value::Null | Value::Scalar(_) => {}
+        }
+        node
+    }
+}
+
+/// Frees the spare capacity of `items`. With `shrink_to_fit`, mimalloc keeps a block that is at least half used.
+fn trim<T>(items: &mut Vec<T>) {
+    let mut exact = Vec::with_capacity(items.len());
+    exact.append(items);
+    *items = exact;
+}
+
+/// What a section can merge: another one, or a list of them.
+fn maps(node: Node) -> Result<Vec<Node>, ConfigError> {
+    let is_map = |node: &Node| matches!(node.value, Value::Map(_));
+    match node.value {
+        Value::Map(_) => Ok(vec![node]),
+        Value::List(nodes) if nodes.iter().all(is_map) => Ok(nodes),
+        _ => Err(ConfigError {
+            problem: format!("`{MERGE}` expects a mapping, found {}", node.kind()),
+            origin: node.origin,
+            key: String::new(),
+            remedy: format!("use an alias of a mapping (`{MERGE}: *name`), or a list of such aliases"),
+        }),
+    }
+}
+
+/// Builds the tree from events without recursion.
+struct Builder {
+    file: Arc<str>,
+    open: Vec<Open>,
+    documents: Vec<Document>,
+    /// Where the document that is read begins.
+    begins: Origin,
+    anchors: HashMap<usize, Node>,
+    texts: HashSet<Arc<str>>,
+}
+
+impl Builder {
+    fn new(name: &str) -> Self {
+        Self {
+            file: name.into(),
+            open: Vec::new(),
+            documents: Vec::new(),
+            begins: Origin::Nowhere,
+            anchors: HashMap::new(),
+            texts: HashSet::new(),
+        }
+    }
+
+    fn event(&mut self, event: Event<'_>, origin: Origin) -> Result<(), ConfigError> {
+        match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                self.refuse_tag(tag.is_some(), &origin)?;
+                let value = self.scalar(&text, style);
+                self.finish(Node { origin, value }, anchor)
+            }
+            Event::SequenceStart(_, anchor, tag) => {
+                self.refuse_tag(tag.is_some(), &origin)?;
+                self.start(origin, Value::List(Vec::new()), anchor);
+                Ok(())
+            }
+            Event::MappingStart(_, anchor, tag) => {
+                self.refuse_tag(tag.is_some(), &origin)?;
+                self.start(origin, Value::Map(Vec::new()), anchor);
+                Ok(())
+            }
+            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
+                Some(open) => {
+                    let anchor = open.anchor;
+                    self.finish(open.close(), anchor)
+                }
+                None => Ok(()),
+            },
+            Event::Alias(anchor) => self.alias(anchor, origin),
+            Event::DocumentStart(..) => {
+                self.begins = origin;
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A plain `~`, `null` or nothing is no value (YAML 1.2 core schema, 10.3.2).
+    fn scalar(&mut self, text: &str, style: ScalarStyle) -> Value {
+        if style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
+            return Value::Null;
+        }
+        let text = self.texts.get(text).map_or_else(|| text.into(), Arc::clone);
+        if self.texts.len() < SHARED_TEXTS_MAX {
+            self.texts.insert(Arc::clone(&text));
+        }
+        Value::Scalar(text)
+    }
+
+    fn start(&mut self, origin: Origin, value: Value, anchor: usize) {
+        let node = Node { origin, value };
+        self.open.push(Open {
+            node,
+            key: None,
+            merged: Vec::new(),
+            anchor,
+        });
+    }
+
+    /// Hangs a complete node into the innermost open list or map.
+    fn finish(&mut self, node: Node, anchor: usize) -> Result<(), ConfigError> {
+        if anchor > 0 {
+            self.anchors.insert(anchor, node.clone());
+        }
+        self.hang(node)
+    }
+
+    fn hang(&mut self, node: Node) -> Result<(), ConfigError> {
+        let Some(open) = self.open.last_mut() else {
+            self.documents.push(Document {
+                begins: self.begins.clone(),
+                root: match node.value {
+                    Value::Null => Node::map(node.origin),
+                    _ => node,
+                },
+            });
+            return Ok(());
+        };
+        match (&mut open.node.value, open.key.take()) {
+            (Value::List(nodes), _) => nodes.push(node),
+            (Value::Map(_), Some((key, _))) if *key == *MERGE => open.merged.append(&mut maps(node)?),
+            (Value::Map(entries), Some((key, key_origin))) => entries.push(Entry {
+                key,
+                key_origin,
+                node,
+            }),
+            (Value::Map(_), None) => match node.value {
+                Value::Scalar(key) => open.key = Some((key, node.origin)),
+                _ => {
+                    return Err(ConfigError {
+                        origin: node.origin.clone(),
+                        key: String::new(),
+                        problem: format!("expected a string as key, found {}", node.kind()),
+                        remedy: "use `name: value`".to_owned(),
+                    });
+                }
+            },
+            (Value::Null | Value::Scalar(_), _) => {}
+        }
+        Ok(())
+    }
+
+    fn alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
+        let Some(node) = self.anchors.get(&anchor) else {
+            return Err(self.error(origin, "recursive YAML alias", "replace the alias with a value"));
+        };
+        self.hang(node.clone())
+    }
+
+    fn refuse_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
+        if tagged {
+            return Err(self.error(origin.clone(), "YAML tags are not supported", "remove the tag"));
+        }
+        Ok(())
+    }
+
+    fn syntax_error(&self, error: &ScanError, text: &str) -> ConfigError {
+        let (problem, remedy) = super::yaml_errors::explain(error, text);
+        self.error(self.origin_of(*error.marker()), &problem, remedy)
+    }
+
+    fn error(&self, origin: Origin, problem: &str, remedy: &str) -> ConfigError {
+        ConfigError {
+            origin,
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        }
+    }
+
+    fn origin_of(&self, marker: Marker) -> Origin {
+        self.origin(marker.line(), marker.col() + 1)
+    }
+
+    fn origin(&self, line: usize, column: usize) -> Origin {
+        Origin::File {
+            file: self.file.clone(),
+            line,
+            column,
+        }
+    }
+}

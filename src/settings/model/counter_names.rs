@@ -1,0 +1,56 @@
+//! The names under which generated routes and upstreams are counted.
+//!
+//! One rule of a Kubernetes route can become several routes, and one Service several upstreams, depending on other objects. Rate
+//! limits count them as one. A configuration file has no such names.
+
+use std::collections::HashMap;
+
+/// Maps routes and upstreams to the names that rate limits know them by. An unlisted one stands for itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CounterNames {
+    routes: HashMap<String, String>,
+    upstreams: HashMap<String, UpstreamNames>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct UpstreamNames {
+    key: String,
+    group: String,
+}
+
+impl CounterNames {
+    /// Makes `by: route` count the requests of `route` under `key`.
+    pub fn add_route(&mut self, route: String, key: String) {
+        self.routes.insert(route, key);
+    }
+
+    /// Makes `by: upstream` count the requests of `upstream` under `key`. A rule for one upstream of `group` applies to all of them.
+    pub fn add_upstream(&mut self, upstream: String, key: String, group: String) {
+        self.upstreams.insert(upstream, UpstreamNames { key, group });
+    }
+
+    /// Returns the key of `route` for `by: route`.
+    #[must_use]
+    pub fn route_key<'n>(&'n self, route: &'n str) -> &'n str {
+        self.routes.get(route).map_or(route, String::as_str)
+    }
+
+    /// Returns the key of `upstream` for `by: upstream`.
+    #[must_use]
+    pub fn upstream_key<'n>(&'n self, upstream: &'n str) -> &'n str {
+        self.upstreams.get(upstream).map_or(upstream, |names| &names.key)
+    }
+
+    /// Returns the group of the upstreams that share their rules with `upstream`.
+    #[must_use]
+    pub fn upstream_group<'n>(&'n self, upstream: &'n str) -> &'n str {
+        self.upstreams
+            .get(upstream)
+            .map_or(upstream, |names| &names.group)
+    }
+
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.routes.extend(other.routes);
+        self.upstreams.extend(other.upstreams);
+    }
+}

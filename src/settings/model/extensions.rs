@@ -1,0 +1,65 @@
+//! The settings of routes and consumers that the released `RouteConfig` and `Consumer` have no field for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::operations::json::text;
+use crate::sections::routes::llm::LlmConfig;
+use super::routes::route::RouteConfig;
+use weir_auth::KeyExpiries;
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Extensions {
+    /// `consumers[].keys[].expires`.
+    pub key_expiries: KeyExpiries,
+    /// The routes with `respond.quota`.
+    pub(crate) quota_routes: BTreeSet<String>,
+    /// `idle_timeout`, by the name of the route.
+    pub(crate) idle_timeouts: BTreeMap<String, Duration>,
+    /// `llm`, by the name of the route.
+    pub(crate) llm_routes: BTreeMap<String, LlmConfig>,
+}
+
+impl Extensions {
+    /// Returns whether `route` responds with the caller's quota.
+    #[must_use]
+    pub fn is_quota_route(&self, route: &RouteConfig) -> bool {
+        self.quota_routes.contains(&route.name)
+    }
+
+    /// Returns the `idle_timeout` of `route`, if it overrides that of its upstreams. Zero disables it.
+    #[must_use]
+    pub fn idle_timeout(&self, route: &RouteConfig) -> Option<Duration> {
+        self.idle_timeouts.get(&route.name).copied()
+    }
+
+    /// Returns the `llm` settings of `route`, if it reads its requests.
+    #[must_use]
+    pub fn llm(&self, route: &RouteConfig) -> Option<&LlmConfig> {
+        self.llm_routes.get(&route.name)
+    }
+
+    pub(crate) fn extend(&mut self, others: Self) {
+        self.quota_routes.extend(others.quota_routes);
+        self.idle_timeouts.extend(others.idle_timeouts);
+        self.llm_routes.extend(others.llm_routes);
+    }
+
+    /// Returns the JSON of `route`.
+    pub(crate) fn route_to_json(&self, route: &RouteConfig) -> Value {
+        let mut json = route.to_json();
+        if let Some(timeout) = self.idle_timeout(route) {
+            json["idle_timeout"] = text(timeout).into();
+        }
+        if let Some(llm) = self.llm(route) {
+            json["llm"] = llm.to_json();
+        }
+        if self.is_quota_route(route) {
+            json["respond"] = serde_json::json!({"quota": true});
+        }
+        json
+    }
+}

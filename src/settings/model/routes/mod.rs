@@ -1,0 +1,9 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(crate) mod pattern;
+pub(crate) mod user_agents;
+pub(crate) mod template;
+pub(crate) mod policies;
+pub(crate) mod changes;
+pub(crate) mod route;
+

@@ -1,0 +1,154 @@
+//! The internal form of a rule, with all its settings.
+//!
+//! To add a setting, add a field to [`RuleDefinition`], read it in `rules::read`, and write it in `text::add_newer_settings`. Tiers
+//! inherit it, and the digest, `/v1/config` and the validation of runtime changes follow.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use crate::Config;
+use super::selector::Selector;
+use weir_auth::{Source, TokenPlace};
+use weir_rules::{CountBy, Hits, KeyPart, Period, Rule, RuleTraits, TokenCost, TraitsByRule, Who, family_name};
+
+/// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
+///
+/// The four lists hide the fields of [`Rule`] with the same names, which have only the entries that [`Who`] can express.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleDefinition {
+    /// The settings that the released type has.
+    pub rule: Rule,
+    /// `for`. An empty list selects all requests.
+    pub only: Vec<Selector>,
+    /// The `for` of a tier's rule.
+    pub within: Vec<Selector>,
+    /// `exempt`.
+    pub exempt: Vec<Selector>,
+    /// `deny`.
+    pub deny: Vec<Selector>,
+    /// `hits.by_route`.
+    pub hits_by_route: BTreeMap<String, Hits>,
+    /// `hits.usage` and `hits.prices`.
+    pub usage: Option<Arc<TokenCost>>,
+    /// `hits.hold`.
+    pub holds: bool,
+    /// `report`.
+    pub reports: bool,
+    /// `report: PERIOD`.
+    pub report_period: Option<Period>,
+    /// `counters: shared`.
+    pub shares_counters: bool,
+}
+
+/// Newer settings get their defaults.
+impl From<Rule> for RuleDefinition {
+    fn from(rule: Rule) -> Self {
+        let list = |named: &[Who]| named.iter().cloned().map(Selector::Who).collect();
+        Self {
+            only: list(&rule.only),
+            within: list(&rule.within),
+            exempt: list(&rule.exempt),
+            deny: list(&rule.deny),
+            hits_by_route: BTreeMap::new(),
+            usage: None,
+            holds: true,
+            reports: false,
+            report_period: None,
+            shares_counters: false,
+            rule,
+        }
+    }
+}
+
+impl Deref for RuleDefinition {
+    type Target = Rule;
+
+    fn deref(&self) -> &Rule {
+        &self.rule
+    }
+}
+
+impl DerefMut for RuleDefinition {
+    fn deref_mut(&mut self) -> &mut Rule {
+        &mut self.rule
+    }
+}
+
+impl RuleDefinition {
+    /// Returns the entries of all its lists.
+    pub fn selectors(&self) -> impl Iterator<Item = &Selector> {
+        [&self.only, &self.within, &self.exempt, &self.deny]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Returns whether its key or a selector is the model of an LLM request.
+    #[must_use]
+    pub fn reads_model(&self) -> bool {
+        self.count_by.key_parts().contains(&KeyPart::Model)
+            || self.selectors().any(|it| matches!(it, Selector::Model(_)))
+    }
+
+    /// Returns whether its hits are millionths of a dollar.
+    #[must_use]
+    pub fn counts_money(&self) -> bool {
+        self.usage.as_deref().is_some_and(TokenCost::is_money)
+    }
+
+    /// Returns the lists that it has in a file, with their keys. A tier inherits all but `for`.
+    pub(crate) fn written_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<Selector>)> {
+        let lists = [
+            ("for", &self.only),
+            ("exempt", &self.exempt),
+            ("deny", &self.deny),
+        ];
+        lists
+            .into_iter()
+            .take(if self.overrides.is_some() { 1 } else { 3 })
+    }
+}
+
+impl Config {
+    /// Returns the rule or tier called `name`.
+    #[must_use]
+    pub fn rule(&self, name: &str) -> Option<&RuleDefinition> {
+        self.limits.rules.iter().find(|rule| rule.name == name)
+    }
+
+    /// Derives the limiter's view of the settings that [`Rule`] lacks. Rules with only defaults are left out.
+    #[must_use]
+    pub fn rule_traits(&self) -> TraitsByRule {
+        let rules = &self.limits.rules;
+        // The admin API can derive the tier of other selectors from the client's name.
+        let tiers = rules.iter().filter(|rule| {
+            rule.overrides.is_some() && (rule.shares_counters || rule.only.iter().any(Selector::is_newer))
+        });
+        let tracked: HashSet<_> = tiers.map(|tier| family_name(tier)).collect();
+        let auths = self.routes.iter().flat_map(|route| &route.auth);
+        let credentials: HashSet<_> = auths
+            .flat_map(|auth| &auth.from)
+            .filter_map(key_of_source)
+            .collect();
+        let traits = rules.iter().filter_map(|rule| {
+            let traits = RuleTraits {
+                reports: rule.reports,
+                report_period: rule.report_period,
+                shares_counters: rule.shares_counters,
+                tracks_tier: tracked.contains(family_name(rule)),
+                counts_credentials: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),
+            };
+            (traits != RuleTraits::default()).then(|| (rule.name.clone(), traits))
+        });
+        traits.collect()
+    }
+}
+
+/// Returns the rate limit key that would read the credential in `source`. The limiter itself knows cookies and `Authorization`.
+fn key_of_source(source: &Source) -> Option<CountBy> {
+    match source {
+        Source::Header(name) | Source::Token(TokenPlace::Header(name)) => Some(CountBy::Header(name.clone())),
+        Source::Query(name) | Source::Token(TokenPlace::Query(name)) => Some(CountBy::Query(name.clone())),
+        Source::Bearer | Source::Basic | Source::Token(TokenPlace::Cookie(_)) => None,
+    }
+}

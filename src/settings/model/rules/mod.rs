@@ -1,0 +1,7 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(crate) mod headers;
+pub(crate) mod selection;
+pub(crate) mod selector;
+pub(crate) mod definition;
+

@@ -1,0 +1,175 @@
+//! Two configurations of one node: that of its file, and what somebody else asks for beside it.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crate::Config;
+use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
+use crate::sections::server::listeners::ListenerConfig;
+use weir_auth::{Consumer, CredentialHash, KeyExpiries};
+use weir_rules::RuleScope;
+
+impl Config {
+    /// This configuration, and beside it the listeners of `others` with all that they lead to. Requests of either's listeners
+    /// meet the routes and rules of that one alone. Consumers are known to both: of two that have a name or a
+    /// credential in common, that of this configuration is.
+    ///
+    /// # Errors
+    /// Both mean something else by one name, or want the same address.
+    pub fn beside(mut self, mut others: Self) -> Result<Self, ConfigErrors> {
+        let report = Report::default();
+        self.report_clashes(&others, &report);
+        if let Some(errors) = report.into_errors() {
+            return Err(errors);
+        }
+        for config in [&mut self, &mut others] {
+            config.keep_routes_to_own_listeners();
+            config.keep_rules_to_own_routes();
+        }
+        self.listen.append(&mut others.listen);
+        self.upstreams.append(&mut others.upstreams);
+        Arc::make_mut(&mut self.routes).extend(Arc::unwrap_or_clone(others.routes));
+        self.limits.rules.append(&mut others.limits.rules);
+        self.counter_names.extend(others.counter_names);
+        let expiries = &others.extensions.key_expiries;
+        self.add_consumers(&others.consumers, others.consumer_groups, expiries);
+        self.extensions.extend(others.extensions);
+        Ok(self)
+    }
+
+    fn add_consumers(&mut self, consumers: &[Consumer], groups: Vec<String>, expiries: &KeyExpiries) {
+        let names: HashSet<&str> = self.consumers.iter().map(|one| &*one.name).collect();
+        let proofs: HashSet<Proof<'_>> = self.consumers.iter().flat_map(proofs_of).collect();
+        let is_new = |one: &&Consumer| {
+            !names.contains(&*one.name) && !proofs_of(one).any(|proof| proofs.contains(&proof))
+        };
+        let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
+        // A consumer that is left out must not shorten the life of a key that it repeats.
+        let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
+        let expiring = hashes.filter_map(|hash| Some((hash, *expiries.get(&hash)?)));
+        self.extensions.key_expiries.extend(expiring);
+        if !new.is_empty() {
+            Arc::make_mut(&mut self.consumers).extend(new);
+        }
+        // Where none are named, consumers alone say which there are.
+        if !self.consumer_groups.is_empty() {
+            let new = groups
+                .into_iter()
+                .filter(|group| !self.consumer_groups.contains(group));
+            let new: Vec<_> = new.collect();
+            self.consumer_groups.extend(new);
+        }
+    }
+
+    fn report_clashes(&self, others: &Self, report: &Report) {
+        let place = |key: &str| At {
+            origin: Origin::Nowhere,
+            key: key.into(),
+        };
+        let names = |config: &Self| {
+            [
+                names_of(
+                    "listen",
+                    config.listen.iter().filter_map(|one| one.name.as_deref()),
+                ),
+                names_of("upstreams", config.upstreams.iter().map(|one| &*one.name)),
+                names_of("routes", config.routes.iter().map(|one| &*one.name)),
+                names_of("rules", config.limits.rules.iter().map(|one| &*one.name)),
+            ]
+            .into_iter()
+            .flatten()
+            .collect::<HashSet<_>>()
+        };
+        let own = names(self);
+        for (key, name) in names(others).intersection(&own) {
+            let problem = format!("the name `{name}` is already used by a Kubernetes resource");
+            report.wrong(&place(key), problem, "choose a different name");
+        }
+        for other in &others.listen {
+            if self
+                .listen
+                .iter()
+                .any(|one| crate::sections::server::listeners::clash(one.address, other.address))
+            {
+                let problem = format!("{} is already used by a Gateway listener", other.address);
+                report.wrong(&place("listen"), problem, "choose a port below 10000");
+            }
+        }
+    }
+
+    /// Has rules for everything be for all routes that there are.
+    fn keep_rules_to_own_routes(&mut self) {
+        let routes: Vec<String> = self.routes.iter().map(|route| route.name.clone()).collect();
+        for rule in &mut self.limits.rules {
+            if rule.scope == RuleScope::Everything {
+                rule.scope = RuleScope::Routes(routes.clone());
+            }
+        }
+    }
+
+    /// Names the listeners, and has routes of every listener be for these.
+    fn keep_routes_to_own_listeners(&mut self) {
+        let listeners: Vec<String> = self.listen.iter_mut().map(named).collect();
+        let routes = Arc::make_mut(&mut self.routes);
+        for route in routes.iter_mut().filter(|route| route.listeners.is_empty()) {
+            route.listeners.clone_from(&listeners);
+        }
+    }
+}
+
+/// By what a consumer is known.
+#[derive(PartialEq, Eq, Hash)]
+enum Proof<'c> {
+    Credential(CredentialHash),
+    Issuer(&'c str),
+}
+
+fn proofs_of(consumer: &Consumer) -> impl Iterator<Item = Proof<'_>> {
+    let credentials = consumer.credentials.iter();
+    let credentials = credentials.map(|credential| Proof::Credential(credential.hash));
+    credentials.chain(consumer.issuers.iter().map(|issuer| Proof::Issuer(&issuer.name)))
+}
+
+fn names_of<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
+    names.map(|name| (key, name.to_owned())).collect()
+}
+
+/// The name of `listener`, which gets that of its address if it has none.
+fn named(listener: &mut ListenerConfig) -> String {
+    let address = listener.address;
+    listener.name.get_or_insert_with(|| address.to_string()).clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(text: &str) -> Config {
+        Config::from_yaml("test", text).unwrap()
+    }
+
+    #[test]
+    fn rules_stay_with_their_routes_and_the_first_of_two_equal_consumers_counts() {
+        let key = |digit: &str| format!("sha256:{}", digit.repeat(64));
+        let one = |name: &str, port: u16, consumers: &[(&str, &str)]| {
+            let consumers = consumers
+                .iter()
+                .map(|(name, digit)| format!("{{name: {name}, keys: ['{}']}}", key(digit)));
+            let consumers: Vec<_> = consumers.collect();
+            config(&format!(
+                "node_id: a\nlisten: 127.0.0.1:{port}\nupstreams: [{{name: {name}, targets: ['http://a']}}]\n\
+                 routes: [{{name: r-{name}, upstream: {name}}}]\nrules: [{{name: l-{name}, windows: 5/minute}}]\n\
+                 consumers: [{}]\n",
+                consumers.join(", ")
+            ))
+        };
+        let file = one("a", 8010, &[("alice", "1"), ("bob", "2")]);
+        let others = one("b", 8020, &[("alice", "3"), ("carol", "2"), ("dave", "4")]);
+        let both = file.beside(others).unwrap();
+        let scopes: Vec<_> = both.limits.rules.iter().map(|rule| rule.scope.clone()).collect();
+        let of = |name: &str| RuleScope::Routes(vec![format!("r-{name}")]);
+        assert_eq!(scopes, [of("a"), of("b")]);
+        let names: Vec<_> = both.consumers.iter().map(|one| &*one.name).collect();
+        assert_eq!(names, ["alice", "bob", "dave"]);
+    }
+}

@@ -1,0 +1,261 @@
+//! Decides which rules a route with `respond.quota` can list, and on which of their routes it evaluates them.
+//!
+//! A quota route performs only its own authentication. It must not accept a key that the rule's routes would not accept from the
+//! same client.
+
+use std::collections::HashMap;
+
+use http::HeaderName;
+use http::header::{COOKIE, HOST};
+use thiserror::Error;
+
+use crate::Config;
+use crate::model::routes::route::{Forward, RouteConfig};
+use crate::model::rules::definition::RuleDefinition;
+use crate::model::rules::headers::headers_of_rule;
+use crate::sections::routes::external_auth::ExternalAuth;
+use weir_auth::{AuthConfig, Source};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
+
+/// A type of credential, in the order in which Kong checks them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CredentialType {
+    /// A JWT.
+    Token,
+    /// An API key.
+    Key,
+    /// A user name and password.
+    Password,
+}
+
+impl CredentialType {
+    /// Returns the type of the credentials in `source`.
+    #[must_use]
+    pub fn of(source: &Source) -> Self {
+        match source {
+            Source::Token(_) => Self::Token,
+            Source::Header(_) | Source::Query(_) | Source::Bearer => Self::Key,
+            Source::Basic => Self::Password,
+        }
+    }
+
+    /// Whether one of `sources` has this type.
+    #[must_use]
+    pub fn is_in(self, sources: &[Source]) -> bool {
+        sources.iter().any(|source| Self::of(source) == self)
+    }
+}
+
+/// A rule with its tiers that a quota route lists.
+#[derive(Debug)]
+pub struct QuotaRule {
+    /// The name of the rule.
+    pub name: String,
+    /// Its routes in order of preference: the index of each, and that of the upstream among the route's upstreams.
+    pub routes: Vec<(usize, usize)>,
+    /// Whether the client-chosen key also selects the route. A route that rejects the caller then protects some of the counters.
+    pub needs_all_routes: bool,
+    /// Whether the client chooses a part of the key. A secret in a route's header or query conditions then protects the counters.
+    pub has_chosen_key: bool,
+}
+
+/// The reason why a quota route never lists a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum QuotaOmission {
+    /// The routes have no listener in common.
+    #[error("its routes are on other listeners")]
+    Listeners,
+    /// `auth`, `basic_auth` or `external_auth` differs.
+    #[error("its routes use another authentication")]
+    Authentication,
+}
+
+/// A route with one of its upstreams, or without any.
+struct Destination<'c> {
+    indexes: (usize, usize),
+    route: &'c RouteConfig,
+    /// The headers that it sets from claims or from the response of its authentication service.
+    authenticated: Vec<&'c HeaderName>,
+}
+
+impl Config {
+    /// Returns each rule that counts by a property of the caller, and how the route `quota` lists it.
+    #[must_use]
+    pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmission>)> {
+        let all = self.counting_destinations();
+        let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
+        let group = |name| self.counter_names.upstream_group(name);
+        for destination in &all {
+            let Destination { route, indexes, .. } = destination;
+            by_route.entry(&*route.name).or_default().push(destination);
+            if let Some(upstream) = route.upstreams().nth(indexes.1) {
+                by_upstream.entry(group(upstream)).or_default().push(destination);
+            }
+        }
+        let mut rules = Vec::new();
+        // Tiers precede their rule.
+        for family in self
+            .limits
+            .rules
+            .chunk_by(|one, next| family_name(one) == family_name(next))
+        {
+            let Some(rule) = family.last().filter(|rule| counts_caller(rule)) else {
+                continue;
+            };
+            let scope: Vec<&Destination<'_>> = match &rule.scope {
+                RuleScope::Everything => all.iter().collect(),
+                RuleScope::Routes(names) => {
+                    let named = names.iter().filter_map(|name| by_route.get(name.as_str()));
+                    named.flatten().copied().collect()
+                }
+                RuleScope::Upstream(name) => by_upstream.get(group(name)).cloned().unwrap_or_default(),
+            };
+            if !scope.is_empty() {
+                rules.push((&rule.rule, quota_rule(rule, family, scope, quota)));
+            }
+        }
+        rules
+    }
+
+    fn counting_destinations(&self) -> Vec<Destination<'_>> {
+        let mut all = Vec::new();
+        for (index, route) in self.routes.iter().enumerate() {
+            if self.extensions.is_quota_route(route) || route.terms.tls_passthrough {
+                continue;
+            }
+            let mut forwards = route.action.forwards();
+            let first = forwards.next();
+            for (upstream, forward) in std::iter::once(first).chain(forwards.map(Some)).enumerate() {
+                let copied = route
+                    .terms
+                    .external_auth
+                    .iter()
+                    .flat_map(|auth| &auth.copy_headers);
+                all.push(Destination {
+                    indexes: (index, upstream),
+                    route,
+                    authenticated: copied
+                        .chain(forward.into_iter().flat_map(Forward::claim_headers))
+                        .collect(),
+                });
+            }
+        }
+        all
+    }
+}
+
+/// Whether the key of `rule` is the same for all requests of a caller.
+fn counts_caller(rule: &Rule) -> bool {
+    let is_of_request = |part: &CountBy| {
+        matches!(
+            part,
+            CountBy::Path | CountBy::Method | CountBy::Route | CountBy::Upstream | CountBy::Descriptor
+        )
+    };
+    !counts_service(rule)
+        && !rule.count_by.key_parts().contains(&KeyPart::Model)
+        && !rule.count_by.parts().iter().any(is_of_request)
+}
+
+fn quota_rule(
+    rule: &Rule,
+    family: &[RuleDefinition],
+    mut scope: Vec<&Destination<'_>>,
+    quota: &RouteConfig,
+) -> Result<QuotaRule, QuotaOmission> {
+    let parts = rule.count_by.parts();
+    let (mut needs_all_routes, mut has_chosen_key) = (false, false);
+    for part in parts {
+        let authenticates =
+            |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.authenticated.contains(&name));
+        if scope.iter().any(authenticates) {
+            // Other routes would take the client's word for it.
+            scope.retain(authenticates);
+        } else {
+            has_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
+            needs_all_routes |= scope.iter().any(|to| is_selected_by(to.route, part));
+        }
+    }
+    needs_all_routes &= !parts
+        .iter()
+        .any(|part| matches!(part, CountBy::Ip | CountBy::Consumer | CountBy::Credential));
+    let mut omission = None;
+    scope.retain(|to| {
+        let reason = omission_of(to.route, quota);
+        omission = omission.or(reason);
+        reason.is_none()
+    });
+    if let Some(omission) = omission.filter(|_| needs_all_routes || scope.is_empty()) {
+        return Err(omission);
+    }
+    // The routes that know the most about the caller select its tier.
+    scope.sort_by_cached_key(|to| {
+        let read = family.iter().flat_map(|rule| headers_of_rule(rule));
+        let unknown = read.filter(|(_, name)| !to.authenticated.contains(name));
+        (unknown.count(), to.route.auth.is_none())
+    });
+    Ok(QuotaRule {
+        name: rule.name.clone(),
+        routes: scope.iter().map(|to| to.indexes).collect(),
+        needs_all_routes,
+        has_chosen_key,
+    })
+}
+
+/// Whether a condition of `route` reads the value that `part` counts by.
+fn is_selected_by(route: &RouteConfig, part: &CountBy) -> bool {
+    let mut headers = route.matches.iter().flat_map(|one| &one.headers);
+    let mut query = route.matches.iter().flat_map(|one| &one.query);
+    match part {
+        CountBy::Header(name) if *name == HOST && !route.hosts.is_empty() => true,
+        CountBy::Header(name) => headers.any(|header| header.name == *name),
+        CountBy::Cookie(_) => headers.any(|header| header.name == COOKIE),
+        CountBy::Query(name) => query.any(|parameter| *parameter.name == **name),
+        _ => false,
+    }
+}
+
+/// Returns why no request for `quota` proves that its client can use `route`.
+fn omission_of(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission> {
+    fn is_proven<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
+        needed.is_none_or(|needed| checked.is_some_and(|checked| proves(checked, needed)))
+    }
+    let shares_listener = route.listeners.is_empty()
+        || quota.listeners.is_empty()
+        || route.listeners.iter().any(|name| quota.listeners.contains(name));
+    if !shares_listener {
+        return Some(QuotaOmission::Listeners);
+    }
+    let (needed, checked) = (&route.terms, &quota.terms);
+    let is_authenticated = is_proven(route.auth.as_ref(), quota.auth.as_ref(), checks_credentials_of)
+        && is_proven(
+            needed.basic_auth.as_ref(),
+            checked.basic_auth.as_ref(),
+            PartialEq::eq,
+        )
+        && is_proven(
+            needed.external_auth.as_ref(),
+            checked.external_auth.as_ref(),
+            asks_service_of,
+        );
+    (!is_authenticated).then_some(QuotaOmission::Authentication)
+}
+
+fn checks_credentials_of(checked: &AuthConfig, needed: &AuthConfig) -> bool {
+    let mut types: Vec<_> = needed.from.iter().map(CredentialType::of).collect();
+    types.dedup();
+    let is_checked = |needed: &CredentialType| needed.is_in(&checked.from);
+    if needed.each_kind && types.len() > 1 {
+        checked.each_kind && types.iter().all(is_checked)
+    } else {
+        types.iter().any(is_checked)
+    }
+}
+
+fn asks_service_of(checked: &ExternalAuth, needed: &ExternalAuth) -> bool {
+    (&checked.upstream, &checked.path, &checked.method) == (&needed.upstream, &needed.path, &needed.method)
+        && needed
+            .copy_headers
+            .iter()
+            .all(|name| checked.copy_headers.contains(name))
+}

@@ -1,0 +1,224 @@
+//! What may be changed of a rule in a running cluster: what the same change in the file would be told.
+
+use serde_json::json;
+
+use crate::Config;
+use crate::diagnostics::error::{Report, Origin};
+use crate::diagnostics::key_path::KeyPath;
+use crate::document::Item;
+use crate::model::rules::definition::RuleDefinition;
+use crate::schema::section_reader::Section;
+use crate::sections::rules::rule;
+use crate::sections::traffic::Names;
+use weir_rules::{Rule, SyncMode, Windows, family_name};
+
+impl Config {
+    /// Why this configuration cannot hold, while the cluster is in `mode`, with the windows that were set `live`, by the
+    /// names of their rules. `None` where nothing stands against it.
+    #[must_use]
+    pub fn objection_to_live(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
+        live.iter().find_map(|(name, windows)| {
+            let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
+            let problem = self.check_change(self.rule(name)?, &texts, live, mode).err()?;
+            Some(format!(
+                "rule `{name}` has a runtime override ({}) that conflicts with this configuration: \
+                 {problem}. Remove the override first: `weir limits unset {name}`",
+                texts.join(", ")
+            ))
+        })
+    }
+
+    /// Like [`Config::check_change`] without other runtime changes.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn check_windows_of(
+        &self,
+        rule: &Rule,
+        windows: &[String],
+        mode: SyncMode,
+    ) -> Result<Windows, String> {
+        self.check_change(rule, windows, &[], mode)
+    }
+
+    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`, and other rules have their `live` limits. It keeps
+    /// its queue and its ban.
+    ///
+    /// # Errors
+    /// Everything that the reader of files reports about the changed rule and its tiers, in a sentence.
+    pub fn check_change(
+        &self,
+        rule: &Rule,
+        windows: &[String],
+        live: &[(String, Windows)],
+        mode: SyncMode,
+    ) -> Result<Windows, String> {
+        let members = self.limits.rules.iter();
+        let members = members.filter(|it| family_name(it) == family_name(rule));
+        let mut family: Vec<RuleDefinition> = members.cloned().collect();
+        for (name, windows) in live {
+            if let Some(member) = family.iter_mut().find(|it| it.name == *name) {
+                member.windows.clone_from(windows);
+            }
+        }
+        // A rule of the rate limit service has no other settings.
+        let plain = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
+        let mut json = rule::all_to_json(&family).get(0).cloned().unwrap_or_else(plain);
+        let tier = family
+            .iter()
+            .position(|it| it.name == rule.name && it.overrides.is_some());
+        let changed = match tier {
+            Some(tier) => &mut json["overrides"][tier],
+            None => &mut json,
+        };
+        if let Some(keys) = changed.as_object_mut() {
+            keys.retain(|key, _| !rule::kinds::KEYS.contains(&key.as_str()));
+        }
+        changed["windows"] = windows.into();
+        // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
+        let layer = Item::of_json(&Origin::Nowhere, &json).into_layer();
+        let report = Report::default();
+        let section = Section::open(&layer.root, KeyPath::default(), &report);
+        // A switch to local mode is allowed under rules that a file in that mode cannot have. It restricts no limit.
+        let mode = mode.max(SyncMode::Gossip);
+        rule::read(section, &mut Names::default(), (mode, &self.bounded), &report);
+        if let Some(errors) = report.into_errors() {
+            let described = errors.as_slice().iter().map(|error| {
+                let remedy = if error.remedy.is_empty() { "" } else { "; " };
+                format!("{}: {}{remedy}{}", error.key, error.problem, error.remedy)
+            });
+            let own = tier.map_or_else(String::new, |tier| format!("overrides[{tier}]."));
+            return Err(described.collect::<Vec<_>>().join(". ").replace(&own, ""));
+        }
+        let windows = windows.iter().map(|text| text.parse());
+        let mut limits = windows
+            .collect::<Result<_, weir_rules::RuleError>>()
+            .map_err(|error| error.to_string())?;
+        rule::kinds::inherit(&mut limits, &rule.windows);
+        Ok(limits.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "node_id: a\nadmin: {token: secret}\ncluster: {identity_secret: secret}\n\
+        upstreams: [{name: up, targets: [http://h:1]}]\n\
+        rules: [{name: r, by: ip, windows: [5/minute, 100/hour], upstream: up, hits: 3}]\n";
+
+    fn check(mode: SyncMode, windows: &[&str]) -> Result<Windows, String> {
+        let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
+        let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
+        config.check_windows_of(&config.limits.rules[0], &windows, mode)
+    }
+
+    #[test]
+    fn windows_are_checked_as_in_a_file() {
+        let read = check(SyncMode::Gossip, &["9/minute", "1000/day"]).unwrap();
+        assert_eq!(
+            read.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ["9/minute", "1000/day"]
+        );
+        for (windows, expected) in [
+            (vec!["9/minuet"], "windows[0]"),
+            (vec![], "windows"),
+            (vec!["9/minute", "5/hour"], "unreachable"),
+            (vec!["9/minute", "8/60s"], "same period"),
+            (vec!["2/minute"], "hits"),
+        ] {
+            let error = check(SyncMode::Gossip, &windows).unwrap_err();
+            assert!(error.contains(expected), "{windows:?}: {error}");
+            assert!(!error.contains("the request"), "{error}");
+        }
+    }
+
+    #[test]
+    fn windows_are_checked_whoever_else_is_in_the_configuration() {
+        let whom = "consumers: [{name: alice}]\nroutes: [{name: home, upstream: up, auth: on}]\n";
+        let file = FILE.replace("upstream: up, hits", "route: home, for: 'consumer:alice', hits");
+        let mut config =
+            Config::from_yaml("test", &format!("{file}{whom}")).unwrap_or_else(|errors| panic!("{errors}"));
+        let alice = config.consumers[0].clone();
+        config.consumers = vec![alice; 60_000].into();
+        let check = |windows: &[&str]| {
+            let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
+            config.check_windows_of(&config.limits.rules[0], &windows, SyncMode::Gossip)
+        };
+        check(&["9/minute"]).unwrap();
+        let error = check(&["9/minute", "5/hour"]).unwrap_err();
+        assert!(error.contains("unreachable"), "{error}");
+    }
+
+    #[test]
+    fn what_was_set_live_stands_against_what_it_does_not_go_with() {
+        let live = |text: &str| [("r".to_owned(), Windows::from_iter([text.parse().unwrap()]))];
+        let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
+        let objection = |text, mode| config.objection_to_live(&live(text), mode);
+        assert_eq!(objection("3/day", SyncMode::Gossip), None);
+        let hits = objection("2/day", SyncMode::Gossip).unwrap();
+        assert!(
+            hits.contains("weir limits unset r") && hits.contains("a cost of 3"),
+            "{hits}"
+        );
+        let long = objection("3/day", SyncMode::Bounded).unwrap();
+        assert!(long.contains("bounded mode"), "{long}");
+        let other = [("gone".to_owned(), live("2/day")[0].1.clone())];
+        assert_eq!(config.objection_to_live(&other, SyncMode::Gossip), None);
+    }
+
+    #[test]
+    fn a_runtime_change_is_valid_exactly_if_the_same_file_is() {
+        let limits = [
+            "5/hour",
+            "100/hour",
+            "100/day",
+            "9/hour, 99/day",
+            "10/second burst 20",
+            "3 concurrent",
+        ];
+        let settings = [
+            "by: ip",
+            "hits: {by_route: {default: 10}}",
+            "report: true",
+            "algorithm: sliding",
+        ];
+        let (mut valid, mut invalid) = (0, 0);
+        for (setting, counters) in settings
+            .into_iter()
+            .flat_map(|it| [(it, "shared"), (it, "separate")])
+        {
+            let load = |own: &str, tier: &str| {
+                let tier = format!("{{name: t, for: private, windows: [{tier}], counters: {counters}}}");
+                let rule = format!("{{name: r, windows: [{own}], {setting}, overrides: [{tier}]}}");
+                let head = FILE.split("rules:").next().unwrap();
+                Config::from_yaml("test", &format!("{head}rules: [{rule}]"))
+            };
+            let config = load("50/hour", "60/hour").unwrap();
+            let texts = |limits: &str| limits.split(", ").map(str::to_owned).collect::<Vec<_>>();
+            for (own, tier) in limits.into_iter().flat_map(|own| limits.map(|tier| (own, tier))) {
+                let is_valid = load(own, tier).is_ok();
+                *(if is_valid { &mut valid } else { &mut invalid }) += 1;
+                for [(name, new), (other, set)] in [[("r", own), ("r/t", tier)], [("r/t", tier), ("r", own)]]
+                {
+                    let set = texts(set).iter().map(|it| it.parse().unwrap()).collect();
+                    let (rule, live) = (config.rule(name).unwrap(), [(other.to_owned(), set)]);
+                    let checked = config.check_change(rule, &texts(new), &live, SyncMode::Gossip);
+                    assert_eq!(
+                        checked.is_ok(),
+                        is_valid,
+                        "{setting}, {counters}, {own}, {tier}: {checked:?}"
+                    );
+                }
+            }
+        }
+        assert!(valid > 50 && invalid > 50, "{valid} {invalid}");
+    }
+
+    #[test]
+    fn the_mode_that_is_in_force_decides_what_it_can_promise() {
+        let error = check(SyncMode::Bounded, &["9/day"]).unwrap_err();
+        assert!(error.contains("bounded mode"), "{error}");
+        check(SyncMode::Bounded, &["9/hour"]).unwrap();
+    }
+}

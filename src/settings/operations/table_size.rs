@@ -1,0 +1,98 @@
+//! Fits the counter table to the memory budget. Pure.
+
+use crate::Config;
+use crate::sections::limiter::limits::MAX_KEYS;
+
+/// The least memory of a counter in a full table: the measured size on three nodes, and the counts of evicted keys.
+const COUNTER_BYTES_MIN: u64 = 300;
+/// Above this percentage of the budget, a node is under memory pressure.
+const PRESSURE_PERCENT: u64 = 70;
+/// By default the table has one counter for this many bytes of the budget. That is less than half of the budget on three
+/// nodes, and below [`PRESSURE_PERCENT`] if ten nodes count every key.
+const BUDGET_BYTES_PER_COUNTER: u64 = 1_024;
+/// The smallest valid `limits.max_keys`.
+const KEYS_MIN: u32 = 1_024;
+
+/// Whether `limits.max_keys` was written, even with its default value.
+///
+/// All values are equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TableSizeOrigin {
+    pub(crate) is_written: bool,
+}
+
+impl PartialEq for TableSizeOrigin {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Config {
+    /// Returns the size of the counter table under a memory budget of `budget_bytes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn table_size(&self, budget_bytes: u64) -> u32 {
+        // A program can have set the field.
+        if !self.table_size_origin.is_written && self.limits.max_keys == MAX_KEYS.default() {
+            self.limits.max_keys.min(recommended(budget_bytes))
+        } else {
+            self.limits.max_keys
+        }
+    }
+
+    /// Returns a size that fits, if a full table of `limits.max_keys` does not fit `budget_bytes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn smaller_table_size(&self, budget_bytes: u64) -> Option<u32> {
+        let table_bytes = u64::from(self.table_size(budget_bytes)) * COUNTER_BYTES_MIN;
+        (table_bytes > budget_bytes / 100 * PRESSURE_PERCENT).then(|| recommended(budget_bytes))
+    }
+}
+
+fn recommended(budget_bytes: u64) -> u32 {
+    let counters = u32::try_from(budget_bytes / BUDGET_BYTES_PER_COUNTER);
+    counters.unwrap_or(u32::MAX).max(KEYS_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+use crate::load::layer::Layer;
+
+    fn yaml(settings: &str) -> String {
+        format!("node_id: a\nroutes: [{{name: all, respond: {{status: 200}}}}]\n{settings}")
+    }
+
+    #[test]
+    fn the_default_follows_the_budget_up_to_a_million() {
+        let config = Config::from_yaml("w.yaml", &yaml("")).unwrap();
+        for (budget, size) in [
+            (0, 1_024),
+            (54 << 20, 55_296),
+            (1 << 30, 1_000_000),
+            (u64::MAX, 1_000_000),
+        ] {
+            assert_eq!(config.table_size(budget), size);
+        }
+        assert_eq!(config.smaller_table_size(16 << 20), None);
+    }
+
+    #[test]
+    fn an_explicit_size_is_kept_and_causes_a_warning_if_it_does_not_fit() {
+        for (max_keys, warnings) in [(140_000, 0), (140_001, 1), (1_000_000, 1)] {
+            let text = yaml(&format!(
+                "limits: {{max_keys: {max_keys}}}\nproxy: {{memory_bytes_max: 60000000}}"
+            ));
+            let config = Config::from_yaml("w.yaml", &text).unwrap();
+            assert_eq!(config.table_size(60_000_000), max_keys);
+            let found = config.warnings(&Layer::from_yaml("w.yaml", &text).unwrap());
+            assert_eq!(
+                found
+                    .iter()
+                    .filter(|found| found.key == "limits.max_keys")
+                    .count(),
+                warnings
+            );
+        }
+    }
+}

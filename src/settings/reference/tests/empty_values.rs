@@ -1,0 +1,254 @@
+//! An empty value never removes a restriction: every setting of the reference is tried as null, `""`, `[]` and `{}`.
+//!
+//! A setting must reject these values or be listed here, so a new setting fails the test until it is classified.
+
+use serde_json::{Value, json};
+
+use crate::Config;
+use crate::load::layer::Layer;
+use crate::load::resolve::Surroundings;
+use crate::schema::setting::{Absent, Key};
+use crate::schema::values::Values;
+use super::{complaints, every_section, keys, put};
+
+/// Lists and maps whose entries grant something. Without entries, they admit fewer requests, never more.
+const GRANTS: &[&str] = &[
+    "consumers",
+    "consumer_groups",
+    "consumers[].keys",
+    "consumers[].basic",
+    "consumers[].groups",
+    "consumers[].tokens",
+    "consumers[].tokens[].secret",
+    "consumers[].tokens[].public_key",
+    "routes[].cors.origins",
+    "routes[].cors.methods",
+    "routes[].cors.headers",
+    "routes[].cors.exposed_headers",
+    "routes[].user_agents.allow",
+    "routes[].upstreams",
+    "upstreams",
+    "proxy.trusted_proxies",
+    "kubernetes.take_over",
+    "kubernetes.shared_hosts",
+];
+
+/// Lists whose entries each deny or limit something. Removing the last entry lifts only that entry.
+const DENIALS: &[&str] = &[
+    "rules",
+    "rules[].overrides",
+    "routes[].ip_restriction.deny",
+    "routes[].user_agents.deny",
+    "ratelimit.domains",
+];
+
+/// Settings, and prefixes of settings, that do not decide who has access.
+const UNRELATED: &[&str] = &[
+    "listen[].tls.certificates[].hosts",
+    "cluster.seeds",
+    "cluster.dns",
+    "rules[].hits.by_method",
+    "rules[].hits.by_route",
+    "rules[].denied.",
+    "ratelimit.domains[].",
+    "dns.",
+    "upstreams[].retries.",
+    "upstreams[].ejection.",
+    "upstreams[].health.",
+    "routes[].request_headers.",
+    "routes[].response_headers.",
+    "routes[].respond.",
+    "routes[].mirror",
+    "routes[].rewrite.",
+    "routes[].redirect.",
+    "routes[].session_cookie.",
+    "routes[].headers.NAME.",
+    "kubernetes.pod_labels",
+    "kubernetes.service.annotations",
+    "log.",
+];
+
+/// Conditions that `/v1/config` prints as `[]` or `{}`. That form is valid with a warning, and null is an error.
+const PRINTED_EMPTY: &[&str] = &[
+    "routes[].hosts",
+    "routes[].methods",
+    "routes[].headers",
+    "routes[].query",
+    "routes[].matches[].methods",
+    "routes[].matches[].headers",
+    "routes[].matches[].query",
+    "routes[].external_auth.copy_headers",
+    "kubernetes.service.source_ranges",
+];
+
+/// Patterns for which `""` matches no request, or denies all.
+const CLOSED_BY_EMPTY_PATTERN: &[&str] = &[
+    "routes[].path_regex",
+    "routes[].matches[].path_regex",
+    "routes[].cors.origins[].regex",
+    "routes[].user_agents.deny",
+];
+
+/// The Helm chart writes `[]` for all namespaces. Null is an error.
+const NAMESPACES: &str = "kubernetes.namespaces";
+
+fn empty_values(key: &Key) -> Vec<Value> {
+    match key.values {
+        // An empty section is the same as a section whose keys are all absent.
+        Values::Keys(_) => Vec::new(),
+        Values::List(_) | Values::ListOfKeys(_) => vec![Value::Null, json!(""), json!([]), json!([null])],
+        Values::ByName(_) => vec![Value::Null, json!(""), json!({})],
+        _ => vec![Value::Null, json!("")],
+    }
+}
+
+fn is_listed(lists: &[&[&str]], path: &str) -> bool {
+    let mut listed = lists.iter().copied().flatten();
+    listed.any(|one| path == *one || (one.ends_with('.') && path.starts_with(one)))
+}
+
+fn warns_at(document: &Value, place: &str) -> bool {
+    let layer = Layer::from_yaml("test", &document.to_string()).unwrap();
+    let config = Config::resolve(&layer, &Surroundings::default()).unwrap();
+    config.warnings(&layer).iter().any(|warning| warning.key == place)
+}
+
+#[test]
+fn no_empty_value_removes_a_restriction() {
+    let (mut open, mut rejected) = (Vec::new(), 0);
+    for (path, key) in keys().filter(|(path, _)| !is_listed(&[UNRELATED], path)) {
+        for value in empty_values(key) {
+            let mut document = every_section();
+            document["kubernetes"] = json!({"enabled": true});
+            let place = put(&mut document, &path, value.clone());
+            let is_explicit = value == json!([]) || value == json!({});
+            let has_errors = || super::read(&document).is_err();
+            // Other errors count only for lists of sections, whose empty items lack required keys.
+            let is_rejected = !complaints(&document, &place).is_empty()
+                || (matches!(key.values, Values::ListOfKeys(_)) && value == json!([null]) && has_errors());
+            rejected += usize::from(is_rejected);
+            let is_safe = is_rejected
+                || (is_listed(&[GRANTS], &path) && (is_explicit || value.is_null()))
+                || (is_listed(&[CLOSED_BY_EMPTY_PATTERN], &path) && value == "")
+                || (is_listed(&[DENIALS], &path)
+                    && (is_explicit || has_errors() || warns_at(&document, &place)))
+                || (is_listed(&[PRINTED_EMPTY], &path)
+                    && is_explicit
+                    && (has_errors() || warns_at(&document, &place)))
+                || (path == NAMESPACES && is_explicit);
+            if !is_safe {
+                open.push(format!("`{path}: {value}`"));
+            }
+        }
+    }
+    assert!(
+        open.is_empty(),
+        "reject these with `Section::reject_empty`, or classify the settings in {}:\n{}",
+        file!(),
+        open.join("\n")
+    );
+    assert!(rejected > 400, "{rejected}");
+}
+
+#[test]
+fn the_classification_names_existing_settings_and_no_allowlist() {
+    let all: Vec<_> = keys().collect();
+    for listed in [GRANTS, DENIALS, UNRELATED, PRINTED_EMPTY, CLOSED_BY_EMPTY_PATTERN].concat() {
+        assert!(
+            all.iter().any(|(path, _)| is_listed(&[&[listed]], path)),
+            "{listed}"
+        );
+    }
+    for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENIALS], path)) {
+        assert!(matches!(key.absent, Absent::Means("none")), "{path}");
+    }
+}
+
+#[test]
+fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
+    for (path, value) in [
+        ("all_routes", Value::Null),
+        ("routes[].ip_restriction", json!({"deny": []})),
+    ] {
+        let mut document = every_section();
+        put(
+            &mut document,
+            "all_routes.ip_restriction",
+            json!({"allow": ["10.0.0.0/8"]}),
+        );
+        let place = put(&mut document, path, value);
+        let errors = super::read(&document).unwrap_err().to_string();
+        assert!(errors.contains(&place), "{errors}");
+    }
+}
+
+#[test]
+fn an_empty_denylist_that_replaces_no_restriction_is_a_warning() {
+    for parent in ["routes[]", "all_routes"] {
+        for deny in [json!([]), Value::Null] {
+            let mut document = every_section();
+            put(&mut document, "all_routes.ip_restriction", json!("off"));
+            let path = format!("{parent}.ip_restriction");
+            let place = put(&mut document, &path, json!({"deny": deny, "status": 404}));
+            assert!(warns_at(&document, &format!("{place}.deny")), "{place}: {deny}");
+            let config = super::read(&document).unwrap();
+            put(&mut document, &path, json!("off"));
+            assert_eq!(config, super::read(&document).unwrap());
+        }
+    }
+}
+
+#[test]
+fn a_section_that_protects_a_route_stays_closed_when_it_is_empty() {
+    for section in [
+        "auth",
+        "basic_auth",
+        "external_auth",
+        "ip_restriction",
+        "user_agents",
+    ] {
+        for parent in ["routes[]", "all_routes"] {
+            let mut document = every_section();
+            let place = put(&mut document, &format!("{parent}.{section}"), json!({}));
+            match super::read(&document) {
+                Ok(config) => assert!(section == "auth" && config.routes[0].auth.is_some(), "{place}"),
+                Err(errors) => assert!(errors.to_string().contains(&place), "{errors}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn an_empty_allowlist_is_valid_only_in_the_printed_form_of_a_denylist() {
+    let with = |restriction: &Value| {
+        let mut document = every_section();
+        let place = put(&mut document, "routes[].ip_restriction", restriction.clone());
+        (document, place)
+    };
+    let config = super::read(&with(&json!({"deny": ["192.0.2.0/24"]})).0).unwrap();
+    let json = config.to_json();
+    let mut restrictions = json["routes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|route| &route["ip_restriction"]);
+    let printed = restrictions
+        .find(|one| one["deny"] == json!(["192.0.2.0/24"]))
+        .unwrap();
+    assert_eq!(printed["allow"], json!([]));
+    let (document, place) = with(printed);
+    assert_eq!(super::read(&document).unwrap(), config);
+    assert!(warns_at(&document, &format!("{place}.allow")));
+    let changed = |key: &str, value: Value| {
+        let mut changed = printed.clone();
+        changed[key] = value;
+        changed
+    };
+    for restriction in [
+        json!({"allow": [], "deny": ["192.0.2.0/24"]}),
+        changed("allow", Value::Null),
+        changed("deny", json!([])),
+    ] {
+        super::read(&with(&restriction).0).expect_err(&restriction.to_string());
+    }
+}

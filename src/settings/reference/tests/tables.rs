@@ -1,0 +1,127 @@
+//! The tables of `docs/configuration.md`, between `<!-- keys: … -->` and `<!-- end -->`.
+
+use std::collections::HashSet;
+use std::fmt::Write as _;
+use std::path::Path;
+
+use crate::load::arguments::variable_of;
+use crate::schema::setting::{Absent, Key};
+use crate::schema::values::Values;
+use crate::sections::root::ROOT;
+
+const FILE: &str = "docs/configuration.md";
+const BEGIN: &str = "<!-- keys: ";
+const END: &str = "<!-- end -->";
+
+/// Set by `scripts/reference`.
+const WRITE: &str = "WEIR_WRITE_REFERENCE";
+
+/// Makes the tables of one document. A section that stands in several places is shown at the first.
+#[derive(Default)]
+struct Tables {
+    shown: HashSet<&'static str>,
+}
+
+impl Tables {
+    /// `text` with its tables made anew.
+    fn renew(&mut self, text: &str) -> String {
+        let mut renewed = String::new();
+        let mut rest = text;
+        while let Some((before, after)) = rest.split_once(BEGIN) {
+            let (names, after) = after.split_once(" -->").expect("the mark of a table ends");
+            let (_, after) = after.split_once(END).expect("a table ends with a mark");
+            write!(renewed, "{before}{BEGIN}{names} -->\n{}{END}", self.table(names))
+                .expect("a String takes it");
+            rest = after;
+        }
+        renewed + rest
+    }
+
+    /// The table of these keys of the root and all below them.
+    fn table(&mut self, names: &str) -> String {
+        let mut table =
+            "| Key, flag, variable | Values | Default | Description |\n|---|---|---|---|\n".to_owned();
+        for name in names.split(' ') {
+            let key = ROOT.keys.iter().find(|key| key.name == name);
+            let key = key.unwrap_or_else(|| panic!("{FILE} has a table of `{name}`, which is no key"));
+            // What a whole section is for, the text around the table says.
+            if !matches!(key.values, Values::Keys(_) | Values::ListOfKeys(_)) {
+                table.push_str(&row(name, key));
+            }
+            self.below(name, key, &mut table);
+        }
+        table
+    }
+
+    fn below(&mut self, path: &str, key: &Key, table: &mut String) {
+        for (infix, section) in key.values.sections() {
+            if !self.shown.insert(section.name) {
+                continue;
+            }
+            let shared = section
+                .with
+                .iter()
+                .filter(|shared| self.shown.insert(shared.name));
+            let keys: Vec<_> = shared
+                .flat_map(|shared| shared.keys)
+                .chain(section.keys)
+                .collect();
+            for key in keys {
+                let path = format!("{path}{infix}.{}", key.name);
+                table.push_str(&row(&path, key));
+                self.below(&path, key, table);
+            }
+        }
+    }
+}
+
+fn row(path: &str, key: &Key) -> String {
+    let mut names = if key.in_file {
+        format!("`{path}`")
+    } else {
+        String::new()
+    };
+    let variable = key
+        .flag
+        .map(|flag| format!("`{}`, `{}`", flag.name, variable_of(flag.name)));
+    if let Some(others) = variable.or(key.variable.map(|name| format!("`{name}`"))) {
+        let line = if names.is_empty() { "" } else { "<br>" };
+        write!(names, "{line}{others}").expect("a String takes it");
+    }
+    let default = match key.absent {
+        Absent::Wrong => "required".to_owned(),
+        Absent::Is(value) => format!("`{value}`"),
+        // Its keys have defaults of their own.
+        Absent::Means("none") if matches!(key.values, Values::Keys(_)) => "–".to_owned(),
+        Absent::Means(words) => words.to_owned(),
+    };
+    format!(
+        "| {names} | {} | {default} | {} |\n",
+        key.values.in_words(),
+        key.meaning
+    )
+}
+
+#[test]
+fn the_tables_of_the_documentation_are_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(FILE);
+    let text = std::fs::read_to_string(&path).unwrap();
+    let renewed = Tables::default().renew(&text);
+    for key in ROOT.keys {
+        let mut tables = renewed
+            .split(BEGIN)
+            .skip(1)
+            .filter_map(|rest| rest.split_once(" -->"));
+        assert!(
+            tables.any(|(names, _)| names.split(' ').any(|name| name == key.name)),
+            "`{}` has no table in {FILE}: add `{BEGIN}{} -->` and `{END}` to the appropriate section",
+            key.name,
+            key.name
+        );
+    }
+    if std::env::var_os(WRITE).is_some() {
+        std::fs::write(&path, renewed).unwrap();
+    } else {
+        assert!(text == renewed, "{FILE} is out of date: run scripts/reference");
+    }
+}

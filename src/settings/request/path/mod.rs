@@ -1,0 +1,400 @@
+//! The normal form of request paths, and what of their spelling goes upstream. Pure.
+//!
+//! One string is matched by routes and counted by limits, so that no spelling of a path gets past a route or a counter.
+//! Promises that normalising is idempotent, never makes a path longer, and copies nothing that is normal already.
+//! Upstreams get the path as it was [`Written`], which has the same normal form. Encoded slashes and parameters can have two
+//! meanings, which [`RequestPath`] tells apart.
+
+mod upstream_path;
+mod request_path;
+mod parameters;
+
+use std::borrow::Cow;
+
+use http::uri::PathAndQuery;
+use thiserror::Error;
+
+use parameters::has_dot_parameter;
+pub use parameters::{last_parameter, parameter_readings, without_parameters};
+pub use request_path::RequestPath;
+pub use upstream_path::Written;
+
+/// What becomes of `%2F` and `%5C` in a path, which some servers take for separators and others for data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EscapedSlashes {
+    /// They pass undecoded where it makes no difference which of the two they are; else the request is refused.
+    #[default]
+    Check,
+    /// The request is refused.
+    Refuse,
+    /// They pass as data, undecoded.
+    Pass,
+}
+
+/// Why a path has no normal form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("{}", self.message())]
+pub enum PathError {
+    /// It does not begin with `/`.
+    NotRooted,
+    /// It has a byte that RFC 3986 §3.3 allows only percent-encoded, or a backslash.
+    Character,
+    /// A `%` without two hexadecimal digits (RFC 3986 §2.1).
+    Encoding,
+    /// It has a `%00`.
+    EncodedNul,
+    /// It has a `%2F` or `%5C`.
+    EscapedSlash,
+    /// Its `%2F` or `%5C` lead elsewhere if they are separators.
+    AmbiguousSlash,
+    /// It has a segment such as `..;x`, which some servers take for `..`.
+    DotParameter,
+}
+
+impl PathError {
+    /// What a client is told.
+    #[must_use]
+    pub const fn message(self) -> &'static str {
+        match self {
+            Self::NotRooted => "the request path must start with a slash",
+            Self::Character => "the request path contains a character that must be percent-encoded",
+            Self::Encoding => "the request path contains invalid percent-encoding",
+            Self::EncodedNul => "the request path contains an encoded NUL",
+            Self::EscapedSlash => "the request path contains an encoded slash or backslash",
+            Self::AmbiguousSlash => "the request path is ambiguous because of encoded slashes or backslashes",
+            Self::DotParameter => "the request path contains a semicolon after a dot segment",
+        }
+    }
+}
+
+/// `path` in normal form: unreserved characters decoded and the digits of other encodings in upper case
+/// (RFC 3986 §6.2.2.1, §6.2.2.2), empty segments left out, then dot segments resolved (§5.2.4). `..` in the
+/// root stays there.
+///
+/// # Errors
+/// [`PathError`] when two servers could read the path in different ways.
+pub fn normalize(path: &str, slashes: EscapedSlashes) -> Result<Cow<'_, str>, PathError> {
+    RequestPath::try_new(path, slashes).map(RequestPath::into_normal)
+}
+
+/// The normal form of `path`, and how it was written.
+fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, Spelling), PathError> {
+    if !path.starts_with('/') {
+        return Err(PathError::NotRooted);
+    }
+    let spelling = Spelling::of(path.as_bytes(), slashes)?;
+    let normal = if spelling.is_normal {
+        Cow::Borrowed(path)
+    } else {
+        Cow::Owned(rewritten(path))
+    };
+    if spelling.has_parameters && has_dot_parameter(&normal) {
+        return Err(PathError::DotParameter);
+    }
+    Ok((normal, spelling))
+}
+
+/// What an upstream is asked for whose own path is `base`: `rest`, which a route has left of the path of a request, with
+/// the query. A lone query is what is left where all of the path was taken away; `?` is that without a query.
+///
+/// No whole path begins with `//`: to whoever resolves it as a reference, `//x/admin` is `/admin` of the host `x` (RFC 3986
+/// §4.2), and neither a route nor a limit has seen that path.
+#[must_use]
+pub fn below(base: &str, rest: &PathAndQuery) -> PathAndQuery {
+    let base = base.trim_end_matches('/');
+    let text = rest.as_str();
+    if base.is_empty() && text.starts_with('/') && !text.starts_with("//") {
+        return rest.clone();
+    }
+    let joined = match (base, text) {
+        ("", "?") => "/".to_owned(),
+        ("", _) => rooted(text),
+        (_, "?") => base.to_owned(),
+        _ => format!("{base}{text}"),
+    };
+    // Of two paths that are valid, the whole is, unless it is too long.
+    joined.try_into().unwrap_or_else(|_| rest.clone())
+}
+
+/// `path` with one slash at its beginning, whatever it had there.
+#[must_use]
+pub fn rooted(path: &str) -> String {
+    format!("/{}", path.trim_start_matches('/'))
+}
+
+/// How a path is written.
+struct Spelling {
+    is_normal: bool,
+    has_escaped_slashes: bool,
+    has_parameters: bool,
+    has_encoded_punctuation: bool,
+}
+
+impl Spelling {
+    /// One look at every byte, which finds all that is wrong, too.
+    fn of(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
+        let mut normal = true;
+        let (mut has_escaped_slashes, mut has_parameters, mut has_encoded_punctuation) =
+            (false, false, false);
+        let mut rest = path;
+        while let Some((&byte, after)) = rest.split_first() {
+            rest = after;
+            match byte {
+                b'/' => normal &= !begins_with_empty_or_dots(after),
+                b'%' => {
+                    let (octet, spelt_normally) = encoded(after).ok_or(PathError::Encoding)?;
+                    match octet {
+                        0 => return Err(PathError::EncodedNul),
+                        b'/' | b'\\' if slashes == EscapedSlashes::Refuse => {
+                            return Err(PathError::EscapedSlash);
+                        }
+                        b'/' | b'\\' => {
+                            has_escaped_slashes = true;
+                            normal &= spelt_normally;
+                        }
+                        _ => {
+                            has_parameters |= octet == b';';
+                            has_encoded_punctuation |= is_punctuation(octet);
+                            normal &= spelt_normally && !is_unreserved(octet);
+                        }
+                    }
+                    rest = after.get(2..).unwrap_or_default();
+                }
+                b';' => has_parameters = true,
+                // Where the path would end, and what others read as a slash.
+                b'?' | b'#' | b'\\' => return Err(PathError::Character),
+                _ if byte.is_ascii_graphic() => {}
+                _ => return Err(PathError::Character),
+            }
+        }
+        Ok(Self {
+            is_normal: normal,
+            has_escaped_slashes,
+            has_parameters,
+            has_encoded_punctuation,
+        })
+    }
+}
+
+/// Whether the segment that begins here is `.`, `..`, or empty and not the last.
+fn begins_with_empty_or_dots(rest: &[u8]) -> bool {
+    matches!(
+        rest,
+        [b'/', ..] | [b'.'] | [b'.', b'/', ..] | [b'.', b'.'] | [b'.', b'.', b'/', ..]
+    )
+}
+
+/// The octet that the two digits at the beginning of `rest` stand for, and whether they are in upper case.
+fn encoded(rest: &[u8]) -> Option<(u8, bool)> {
+    let (&high, &low) = (rest.first()?, rest.get(1)?);
+    let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
+    let octet = digit(high)? << 4 | digit(low)?;
+    Some((octet, !high.is_ascii_lowercase() && !low.is_ascii_lowercase()))
+}
+
+/// RFC 3986 §2.3.
+fn is_unreserved(octet: u8) -> bool {
+    octet.is_ascii_alphanumeric() || b"-._~".contains(&octet)
+}
+
+/// Whether a segment can have `octet` both literally and encoded, and the normal form keeps the difference.
+fn is_punctuation(octet: u8) -> bool {
+    octet.is_ascii_punctuation() && !is_unreserved(octet) && !b"/\\%?#".contains(&octet)
+}
+
+/// Segment by segment, so that each byte is written once and taken back at most once.
+fn rewritten(path: &str) -> String {
+    let mut normal = String::with_capacity(path.len());
+    let mut ends_in_slash = false;
+    for segment in path.split('/').skip(1) {
+        let start = normal.len();
+        normal.push('/');
+        push_decoded(&mut normal, segment, is_unreserved);
+        let parent = match normal.get(start..).unwrap_or_default() {
+            "/" | "/." => Some(start),
+            "/.." => normal
+                .get(..start)
+                .and_then(|before| before.rfind('/'))
+                .or(Some(0)),
+            _ => None,
+        };
+        if let Some(parent) = parent {
+            normal.truncate(parent);
+        }
+        ends_in_slash = parent.is_some();
+    }
+    if ends_in_slash {
+        normal.push('/');
+    }
+    normal
+}
+
+/// Appends `segment`, whose encodings are valid, with the `selected` octets decoded and the digits of others in upper case.
+fn push_decoded(normal: &mut String, segment: &str, selected: impl Fn(u8) -> bool) {
+    let mut rest = segment;
+    while let Some((before, after)) = rest.split_once('%') {
+        normal.push_str(before);
+        let (digits, behind) = after.split_at_checked(2).unwrap_or((after, ""));
+        match encoded(digits.as_bytes()) {
+            Some((octet, _)) if selected(octet) => normal.push(char::from(octet)),
+            _ => {
+                normal.push('%');
+                normal.extend(digits.chars().map(|digit| digit.to_ascii_uppercase()));
+            }
+        }
+        rest = behind;
+    }
+    normal.push_str(rest);
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const ALL: [EscapedSlashes; 3] = [
+        EscapedSlashes::Check,
+        EscapedSlashes::Refuse,
+        EscapedSlashes::Pass,
+    ];
+
+    #[test]
+    fn every_spelling_of_a_path_has_one_form() {
+        for (path, expected) in [
+            // RFC 3986 §6.2.2.2: unreserved characters mean the same encoded.
+            ("/%61p%69/%7euser%2D1", "/api/~user-1"),
+            // RFC 3986 §6.2.2.1: the digits are upper case; other encodings stay.
+            ("/caf%c3%a9/a%20b/%3f%23%25", "/caf%C3%A9/a%20b/%3F%23%25"),
+            // What is decoded once is not decoded again.
+            ("/%2541", "/%2541"),
+            // RFC 3986 §5.2.4.
+            ("/a/b/../c", "/a/c"),
+            ("/a/./b/.", "/a/b/"),
+            ("/a/b/..", "/a/"),
+            ("/../../a", "/a"),
+            ("/..", "/"),
+            ("/a/%2e%2E/b", "/b"),
+            ("/a/%2e/b", "/a/b"),
+            ("/mid/content=5/../6", "/mid/6"),
+            ("/a;x/..b;y/c", "/a;x/..b;y/c"),
+            // Dots that are a part of a name.
+            ("/a/.hidden/..b/c.../...", "/a/.hidden/..b/c.../..."),
+            // Empty segments.
+            ("//a///b//", "/a/b/"),
+            ("/a//../b", "/b"),
+            ("//", "/"),
+            ("/", "/"),
+            ("/a;p=1/b@c:d!$&'()*+,=", "/a;p=1/b@c:d!$&'()*+,="),
+        ] {
+            for slashes in ALL {
+                assert_eq!(normalize(path, slashes).as_deref(), Ok(expected), "{path}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_path_that_servers_read_in_different_ways_has_none() {
+        for (path, error) in [
+            ("", PathError::NotRooted),
+            ("a/b", PathError::NotRooted),
+            ("*", PathError::NotRooted),
+            ("/a\\b", PathError::Character),
+            ("/a\u{7f}", PathError::Character),
+            ("/a\tb", PathError::Character),
+            ("/a b", PathError::Character),
+            ("/caf\u{e9}", PathError::Character),
+            ("/a?b", PathError::Character),
+            ("/a#b", PathError::Character),
+            ("/%", PathError::Encoding),
+            ("/%4", PathError::Encoding),
+            ("/%4/1", PathError::Encoding),
+            ("/%zz", PathError::Encoding),
+            ("/%+1", PathError::Encoding),
+            ("/%\u{e9}", PathError::Encoding),
+            ("/a%00", PathError::EncodedNul),
+            // What is `..` to a servlet container.
+            ("/a/..;/b", PathError::DotParameter),
+            ("/a/%2e.;x=1/b", PathError::DotParameter),
+            ("/.;", PathError::DotParameter),
+            ("/a/..%3bx/b", PathError::DotParameter),
+        ] {
+            for slashes in ALL {
+                assert_eq!(normalize(path, slashes), Err(error), "{path}");
+            }
+        }
+    }
+
+    #[test]
+    fn encoded_slashes_are_refused_unless_they_may_pass_and_are_never_decoded() {
+        for path in ["/a%2fb", "/a%2Fb", "/a%5cb", "/a/..%5C..%2f"] {
+            assert_eq!(
+                normalize(path, EscapedSlashes::Refuse),
+                Err(PathError::EscapedSlash)
+            );
+            let passed = normalize(path, EscapedSlashes::Pass).unwrap();
+            assert_eq!(passed, path.replace("%2f", "%2F").replace("%5c", "%5C"));
+        }
+    }
+
+    #[test]
+    fn what_is_normal_is_not_copied() {
+        for path in ["/", "/a/b", "/a/b/", "/caf%C3%A9/.x", "/a%20b"] {
+            assert!(
+                matches!(normalize(path, EscapedSlashes::Refuse), Ok(Cow::Borrowed(_))),
+                "{path}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_left_of_a_path_stands_below_that_of_the_upstream() {
+        for (base, rest, expected) in [
+            ("", "/a?q", "/a?q"),
+            ("", "?", "/"),
+            ("", "?q", "/?q"),
+            ("", "//a//b?q=//", "/a//b?q=//"),
+            ("", "//?q", "/?q"),
+            ("/v1", "/a?q", "/v1/a?q"),
+            ("/v1", "/", "/v1/"),
+            ("/v1", "?", "/v1"),
+            ("/v1/", "?q", "/v1?q"),
+            ("/v1/", "/a", "/v1/a"),
+            ("/bucket", "//key", "/bucket//key"),
+        ] {
+            assert_eq!(below(base, &rest.parse().unwrap()), expected, "{base} {rest}");
+        }
+    }
+
+    fn paths() -> impl Strategy<Value = String> {
+        let piece = prop::sample::select(vec![
+            "/", "/", "//", ".", "..", "/../", "/./", "a", "B", "%61", "%2e", "%2E", "%2f", "%5C", "%25",
+            "41", "%c3%A9", "%00", "%", "\\", "é", ";", "~",
+        ]);
+        prop::collection::vec(piece, 0..12).prop_map(|pieces| format!("/{}", pieces.concat()))
+    }
+
+    proptest! {
+        #[test]
+        fn normalising_again_changes_nothing(path in paths()) {
+            for slashes in ALL {
+                if let Ok(normal) = normalize(&path, slashes) {
+                    prop_assert_eq!(normalize(&normal, slashes), Ok(Cow::Borrowed(&*normal)));
+                    prop_assert!(normal.starts_with('/') && normal.len() <= path.len());
+                    let dots = normal.split('/').any(|segment| segment == "." || segment == "..");
+                    prop_assert!(!dots && !normal.contains("//"), "{}", normal);
+                    prop_assert_eq!(matches!(normal, Cow::Borrowed(_)), normal == path.as_str());
+                }
+            }
+        }
+
+        #[test]
+        fn any_text_is_normalised_or_refused(path in any::<String>()) {
+            for slashes in ALL {
+                if let Ok(normal) = normalize(&path, slashes) {
+                    prop_assert!(normal.bytes().all(|byte| byte.is_ascii_graphic()));
+                }
+            }
+        }
+    }
+}

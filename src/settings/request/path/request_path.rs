@@ -1,0 +1,234 @@
+//! The path of a request, whose encoded slashes and semicolons are delimiters to some servers and data to others.
+
+use std::borrow::Cow;
+
+use super::{
+    EscapedSlashes, PathError, Spelling, has_dot_parameter, is_punctuation, last_parameter, normal_form,
+    push_decoded, rewritten, without_parameters,
+};
+
+/// `%2F` and `%5C`, as a normal form has them.
+pub(super) const ESCAPED: [&str; 2] = ["%2F", "%5C"];
+
+/// The path that a request is for, as routes match it and limits count it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequestPath<'p> {
+    normal: Cow<'p, str>,
+    /// `None` for most paths.
+    variants: Option<Box<Variants>>,
+}
+
+/// Other forms of a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Variants {
+    /// With encoded slashes as separators. `None` if it has none, or they are not checked.
+    separated: Option<Box<str>>,
+    /// Also without parameters. `None` if it has none.
+    stripped: Option<Box<str>>,
+    /// The normal form with its punctuation decoded. `None` if none is encoded.
+    decoded: Option<Box<str>>,
+}
+
+impl Variants {
+    #[cold]
+    fn try_new(
+        normal: &str,
+        spelling: &Spelling,
+        slashes: EscapedSlashes,
+    ) -> Result<Option<Box<Self>>, PathError> {
+        let separated = if spelling.has_escaped_slashes && slashes == EscapedSlashes::Check {
+            separated(normal)?
+        } else {
+            None
+        };
+        let path = separated.as_deref().unwrap_or(normal);
+        let stripped = last_parameter(path).map(|_| without_parameters(path).into());
+        let decoded = spelling.has_encoded_punctuation.then(|| {
+            let mut decoded = String::with_capacity(normal.len());
+            push_decoded(&mut decoded, normal, is_punctuation);
+            decoded.into_boxed_str()
+        });
+        let decoded = decoded.filter(|decoded| **decoded != *normal);
+        let has_any = separated.is_some() || stripped.is_some() || decoded.is_some();
+        Ok(has_any.then(|| {
+            Box::new(Self {
+                separated,
+                stripped,
+                decoded,
+            })
+        }))
+    }
+}
+
+impl<'p> RequestPath<'p> {
+    /// Reads `path` as it was sent.
+    ///
+    /// # Errors
+    /// [`PathError`] when two servers could read it in different ways, whatever the routes are.
+    #[inline]
+    pub fn try_new(path: &'p str, slashes: EscapedSlashes) -> Result<Self, PathError> {
+        let (normal, spelling) = normal_form(path, slashes)?;
+        let variants =
+            if spelling.has_escaped_slashes || spelling.has_parameters || spelling.has_encoded_punctuation {
+                Variants::try_new(&normal, &spelling, slashes)?
+            } else {
+                None
+            };
+        Ok(Self { normal, variants })
+    }
+
+    /// In normal form.
+    #[must_use]
+    pub fn normal(&self) -> &Cow<'p, str> {
+        &self.normal
+    }
+
+    /// In normal form.
+    #[must_use]
+    pub fn into_normal(self) -> Cow<'p, str> {
+        self.normal
+    }
+
+    /// The key for limits: `/a;x` is counted as `/a`, and `/a%2Fb` as `/a/b` if encoded slashes are checked.
+    #[must_use]
+    pub fn counted(&self) -> &str {
+        let variant = self
+            .variants
+            .as_ref()
+            .and_then(|it| it.stripped.as_deref().or(it.separated.as_deref()));
+        variant.unwrap_or(&self.normal)
+    }
+
+    /// Whether it has a `;` or `%3B`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn has_parameters(&self) -> bool {
+        self.variants.as_ref().is_some_and(|it| it.stripped.is_some())
+    }
+
+    /// Returns the path that most servers read if it has encoded punctuation: `/a:b` for `/a%3Ab`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn decoded(&self) -> Option<&str> {
+        self.variants.as_ref()?.decoded.as_deref()
+    }
+
+    /// Whether its encoded slashes make some servers read another path, and that is to make no difference.
+    #[must_use]
+    pub fn has_readings(&self) -> bool {
+        self.separated().is_some()
+    }
+
+    /// What these servers read, in normal form: some take only `%2F` for a separator, some only `%5C`, some both.
+    pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let whole = self.separated().map(Cow::Borrowed);
+        let has_both = whole.is_some() && ESCAPED.iter().all(|escaped| self.normal.contains(escaped));
+        let partly = ESCAPED.iter().filter(move |_| has_both);
+        let partly = partly.map(|escaped| Cow::Owned(rewritten(&self.normal.replace(escaped, "/"))));
+        whole.into_iter().chain(partly)
+    }
+
+    fn separated(&self) -> Option<&str> {
+        self.variants.as_ref()?.separated.as_deref()
+    }
+}
+
+/// What is left of `normal` where its encoded slashes are separators; `None` where dot segments took them away.
+///
+/// # Errors
+/// It would have dot segments then, which lead a server to where no route and no limit has looked.
+#[cold]
+fn separated(normal: &str) -> Result<Option<Box<str>>, PathError> {
+    let [slash, backslash] = ESCAPED;
+    let path = normal.replace(slash, "/").replace(backslash, "/");
+    if path == normal {
+        return Ok(None);
+    }
+    if path.split('/').any(|segment| matches!(segment, "." | "..")) {
+        return Err(PathError::AmbiguousSlash);
+    }
+    if has_dot_parameter(&path) {
+        return Err(PathError::DotParameter);
+    }
+    Ok(Some(rewritten(&path).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use crate::request::path::upstream_path::Written;
+use super::*;
+    
+    fn checked(path: &str) -> Result<RequestPath<'_>, PathError> {
+        RequestPath::try_new(path, EscapedSlashes::Check)
+    }
+
+    #[test]
+    fn an_encoded_slash_is_data_to_routes_and_a_separator_to_limits() {
+        for (path, normal, counted) in [
+            ("/@types%2fnode", "/@types%2Fnode", "/@types/node"),
+            ("/a%5Cb", "/a%5Cb", "/a/b"),
+            ("/queues/%2F/q", "/queues/%2F/q", "/queues/q"),
+            ("/a%2F", "/a%2F", "/a/"),
+            // Only encoded once more, they are data to everybody.
+            ("/a%252Fb", "/a%252Fb", "/a%252Fb"),
+            ("/x%2Fy/../a", "/a", "/a"),
+        ] {
+            let found = checked(path).unwrap();
+            assert_eq!((&**found.normal(), found.counted()), (normal, counted), "{path}");
+            let passed = RequestPath::try_new(path, EscapedSlashes::Pass).unwrap();
+            assert_eq!((&**passed.normal(), passed.counted()), (normal, normal), "{path}");
+            assert!(!passed.has_readings() && passed.readings().next().is_none());
+        }
+    }
+
+    #[test]
+    fn an_encoded_slash_makes_no_dot_segments() {
+        for path in [
+            "/public%2F..%2Fadmin",
+            "/a/..%2f",
+            "/a%5c%2e%2E/b",
+            "/.%5Ca",
+            "/a%2F.",
+        ] {
+            assert_eq!(checked(path), Err(PathError::AmbiguousSlash), "{path}");
+        }
+        assert_eq!(checked("/a%2F..;x/b"), Err(PathError::DotParameter));
+        assert!(checked("/a%2F..b/...%2Fc").is_ok());
+    }
+
+    #[test]
+    fn servers_may_take_either_kind_of_encoded_slash_for_a_separator() {
+        let readings = |path| {
+            checked(path)
+                .unwrap()
+                .readings()
+                .map(Cow::into_owned)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(readings("/a%2Fb%2Fc"), ["/a/b/c"]);
+        assert_eq!(readings("/a%2Fb%5Cc"), ["/a/b/c", "/a/b%5Cc", "/a%2Fb/c"]);
+        assert!(readings("/a/b").is_empty());
+    }
+
+    proptest! {
+        #[test]
+        fn a_server_that_decodes_what_passes_finds_no_dot_segments_and_reads_what_was_counted(
+            pieces in prop::collection::vec(prop::sample::select(vec![
+                "/", "%2F", "%2f", "%5C", "%5c", "%252F", ".", "..", "%2e", "a", "%61", ";",
+            ]), 0..12),
+        ) {
+            let path = format!("/{}", pieces.concat());
+            if let Ok(found) = checked(&path) {
+                let upstream = Written::new(&path).as_str().replace("%2e", ".");
+                let decoded = ["%2F", "%2f", "%5C", "%5c"].iter().fold(upstream, |path, slash| path.replace(slash, "/"));
+                prop_assert!(!decoded.split('/').any(|segment| matches!(segment, "." | "..")), "{}", decoded);
+                let read = RequestPath::try_new(&decoded, EscapedSlashes::Refuse).unwrap();
+                prop_assert_eq!(read.counted(), found.counted());
+            }
+        }
+    }
+}

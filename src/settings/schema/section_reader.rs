@@ -1,0 +1,394 @@
+//! Reading of a layer by sections, which know the keys they have.
+//!
+//! A section notes what is wrong in the [`Report`] and goes on, so that one pass finds every error.
+
+use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
+use crate::diagnostics::key_path::KeyPath;
+use crate::diagnostics::suggestions::synonym;
+use crate::load::layer::{Entry, Node, Value};
+use crate::text::scalars::{Wrong, shown};
+use super::setting::Setting;
+
+/// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.
+pub(crate) const LIST_MAX: usize = 1000;
+
+/// The prefixes of values such as `header:NAME`.
+const PREFIXES: [&str; 10] = [
+    "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
+];
+
+/// A value that was read, and where it was written.
+#[derive(Clone, Debug)]
+pub(crate) struct Found<T> {
+    pub(crate) value: T,
+    pub(crate) at: At,
+}
+
+/// An element of a list that may be one value, or a section that says more.
+pub(crate) enum Element<'a, T> {
+    Value(Found<T>),
+    Section(Section<'a>),
+}
+
+/// One map of keys. Every key that is asked for is a known one; [`Section::finish`] reports the others.
+pub(crate) struct Section<'a> {
+    report: &'a Report,
+    /// Where the section begins, and its key.
+    pub(crate) at: At,
+    entries: &'a [Entry],
+    known: Vec<&'a str>,
+}
+
+impl<'a> Section<'a> {
+    /// Opens `node` as a section. Anything else than a map is reported and read as an empty one.
+    pub(crate) fn open(node: &'a Node, key: KeyPath, report: &'a Report) -> Self {
+        let at = node.at(key);
+        let entries = match &node.value {
+            Value::Map(entries) => entries.as_slice(),
+            Value::Null => &[],
+            Value::Scalar(_) | Value::List(_) => {
+                let error = node.no_section();
+                report.wrong(&at, error.problem, error.remedy);
+                &[]
+            }
+        };
+        let section = Self {
+            report,
+            at,
+            entries,
+            known: Vec::new(),
+        };
+        section.report_duplicates();
+        section
+    }
+
+    /// A section without keys in the place of `key`.
+    pub(crate) fn section_of_none(&self, key: &str) -> Section<'a> {
+        Section {
+            report: self.report,
+            at: self.at_of(key),
+            entries: &[],
+            known: Vec::new(),
+        }
+    }
+
+    /// The section under `key`, empty if there is none.
+    pub(crate) fn section(&mut self, key: &'a str) -> Section<'a> {
+        let path = self.path(key);
+        match self.node(key) {
+            Some(node) => Section::open(node, path, self.report),
+            None => Section {
+                report: self.report,
+                at: At {
+                    origin: Origin::Nowhere,
+                    key: path,
+                },
+                entries: &[],
+                known: Vec::new(),
+            },
+        }
+    }
+
+    /// The value of `setting`, or its default when it is absent or wrong (which is reported).
+    pub(crate) fn read<T>(&mut self, setting: &Setting<T>) -> T {
+        let found = self.find(setting);
+        found.map_or_else(|| setting.default(), |found| found.value)
+    }
+
+    /// The value of `setting`, or `None` when it is absent or wrong (which is reported).
+    pub(crate) fn find<T>(&mut self, setting: &Setting<T>) -> Option<Found<T>> {
+        self.value(setting.key.name, |text| setting.parse(text))
+    }
+
+    /// The values of the list `setting`; none when it is absent.
+    pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
+        let found = self.values(setting.key.name, |text| setting.parse(text));
+        found.map_or_else(Vec::new, |list| {
+            list.value.into_iter().map(|found| found.value).collect()
+        })
+    }
+
+    /// The value of `key`, or `None` when it is absent or wrong (which is reported).
+    pub(crate) fn value<T>(
+        &mut self,
+        key: &'a str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Option<Found<T>> {
+        let node = self.node(key)?;
+        let path = self.path(key);
+        read_scalar(node, path, self.report, &read)
+    }
+
+    /// The value of `key`, or `default`.
+    pub(crate) fn value_or<T>(
+        &mut self,
+        key: &'a str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+        default: T,
+    ) -> T {
+        self.value(key, read).map_or(default, |found| found.value)
+    }
+
+    /// The values of the list `key`; a single value counts as a list of one. `None` when absent.
+    pub(crate) fn values<T>(
+        &mut self,
+        key: &'a str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Option<Found<Vec<Found<T>>>> {
+        self.values_up_to(key, LIST_MAX, read)
+    }
+
+    /// The same, of a list that programs write, and that may be longer.
+    pub(crate) fn values_up_to<T>(
+        &mut self,
+        key: &'a str,
+        most: usize,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Option<Found<Vec<Found<T>>>> {
+        let node = self.node(key)?;
+        let path = self.path(key);
+        if let Value::Scalar(_) = node.value {
+            let found = read_scalar(node, path.clone(), self.report, &read);
+            return Some(Found {
+                value: found.into_iter().collect(),
+                at: node.at(path),
+            });
+        }
+        let values = self.elements_up_to(node, &path, most);
+        let values = values.filter_map(|(path, element)| read_scalar(element, path, self.report, &read));
+        Some(Found {
+            value: values.collect(),
+            at: node.at(path),
+        })
+    }
+
+    /// The sections of the list `key`; none when it is absent.
+    pub(crate) fn sections(&mut self, key: &'a str) -> Vec<Section<'a>> {
+        self.sections_up_to(key, LIST_MAX).collect()
+    }
+
+    /// The same, of a list that programs write, and that may be longer. Opens one section at a time.
+    pub(crate) fn sections_up_to(
+        &mut self,
+        key: &'a str,
+        most: usize,
+    ) -> impl ExactSizeIterator<Item = Section<'a>> + use<'a> {
+        static ABSENT: Node = Node {
+            origin: Origin::Nowhere,
+            value: Value::Null,
+        };
+        let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.report);
+        let sections = self.elements_up_to(node, &self.path(key), most);
+        sections.map(move |(path, element)| Section::open(element, path, report))
+    }
+
+    /// The elements of the list `key`, each a value or a section; one alone counts as a list of one. `None` when absent.
+    pub(crate) fn values_or_sections<T>(
+        &mut self,
+        key: &'static str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Option<Vec<Element<'a, T>>> {
+        let node = self.node(key)?;
+        let path = self.path(key);
+        let report = self.report;
+        let element = |(path, node): (KeyPath, &'a Node)| match node.value {
+            Value::Map(_) => Some(Element::Section(Section::open(node, path, report))),
+            _ => read_scalar(node, path, report, &read).map(Element::Value),
+        };
+        Some(match node.value {
+            Value::Scalar(_) | Value::Map(_) => element((path, node)).into_iter().collect(),
+            _ => self.elements(node, &path).filter_map(element).collect(),
+        })
+    }
+
+    /// Declares `key` without reading it.
+    pub(crate) fn expect_key(&mut self, key: &'a str) {
+        self.known.push(key);
+    }
+
+    /// The keys that are written, each once.
+    pub(crate) fn keys(&self) -> Vec<&'a str> {
+        let entries: &'a [Entry] = self.entries;
+        let mut seen = std::collections::HashSet::new();
+        let keys = entries.iter().map(|entry| &*entry.key);
+        keys.filter(|key| seen.insert(*key)).collect()
+    }
+
+    /// Whether a section is written under `key`.
+    pub(crate) fn is_section(&self, key: &str) -> bool {
+        let entry = self.entries.iter().find(|entry| &*entry.key == key);
+        entry.is_some_and(|entry| matches!(entry.node.value, Value::Map(_)))
+    }
+
+    /// The place of `key`, or where it would be.
+    pub(crate) fn at_of(&self, key: &str) -> At {
+        let entry = self.entries.iter().find(|entry| &*entry.key == key);
+        At {
+            origin: entry.map_or(&self.at.origin, |entry| &entry.key_origin).clone(),
+            key: self.path(key),
+        }
+    }
+
+    /// Whether `key` is written at all.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.entries.iter().any(|entry| &*entry.key == key)
+    }
+
+    /// Reports `key` unless it is written; what is wrong with a written one is reported by its reader.
+    pub(crate) fn require(&self, key: &'a str, remedy: &str) {
+        if !self.has(key) {
+            self.report.wrong(&self.at.child(key), "missing", remedy);
+        }
+    }
+
+    /// Reports the keys that nobody asked for, each with the nearest key that exists.
+    pub(crate) fn finish(self) {
+        for entry in self.entries {
+            if self.known.contains(&&*entry.key) {
+                continue;
+            }
+            let at = At {
+                origin: entry.key_origin.clone(),
+                key: self.path(&entry.key),
+            };
+            let mut remedy = match synonym(&entry.key, &self.known) {
+                Some(key) => format!("did you mean `{key}`?"),
+                None => did_you_mean(&entry.key, self.known.iter().copied()),
+            };
+            if remedy.is_empty() {
+                remedy = format!("valid keys are {}", self.known.join(", "));
+            }
+            self.report
+                .wrong(&at, format!("unknown key `{}`", shown(&entry.key)), remedy);
+        }
+    }
+
+    /// Reports the list `key` unless it is written and has an element.
+    pub(crate) fn require_elements(&self, key: &'a str, remedy: &str) {
+        let Some(entry) = self.entries.iter().find(|entry| &*entry.key == key) else {
+            return self.require(key, remedy);
+        };
+        if entry.node.is_empty_list() {
+            self.report
+                .wrong(&entry.node.at(self.path(key)), "must not be empty", remedy);
+        }
+    }
+
+    /// Reports `key` if it is present but null or empty, where that would silently remove a restriction.
+    pub(crate) fn reject_empty(&self, key: &str, remedy: &str) {
+        if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
+            self.report
+                .wrong(&node.at(self.path(key)), "must not be empty", remedy);
+        }
+    }
+
+    /// Reports those of `keys` that are null, as when their last entry is commented out. An explicit `[]` or `{}` is valid.
+    pub(crate) fn reject_null(&self, keys: &[&str]) {
+        for key in keys {
+            if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
+                let remedy = "add an entry, or remove the key to lift the restriction";
+                self.report
+                    .wrong(&node.at(self.path(key)), "has no value", remedy);
+            }
+        }
+    }
+
+    /// Returns the value of `key` without declaring the key.
+    pub(crate) fn peek(&self, key: &str) -> Option<&'a Node> {
+        let entries: &'a [Entry] = self.entries;
+        let entry = entries.iter().find(|entry| &*entry.key == key);
+        entry.map(|entry| &entry.node)
+    }
+
+    fn node(&mut self, key: &'a str) -> Option<&'a Node> {
+        self.known.push(key);
+        self.peek(key)
+    }
+
+    fn path(&self, key: &str) -> KeyPath {
+        self.at.key.child(&shown(key))
+    }
+
+    fn elements(
+        &self,
+        node: &'a Node,
+        path: &KeyPath,
+    ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
+        self.elements_up_to(node, path, LIST_MAX)
+    }
+
+    fn elements_up_to(
+        &self,
+        node: &'a Node,
+        path: &KeyPath,
+        most: usize,
+    ) -> impl ExactSizeIterator<Item = (KeyPath, &'a Node)> + use<'a> {
+        let nodes: &'a [Node] = match &node.value {
+            Value::List(nodes) => nodes,
+            Value::Null => &[],
+            Value::Scalar(_) | Value::Map(_) => {
+                let at = node.at(path.clone());
+                let problem = format!("expected a list, found {}", node.kind());
+                self.report.wrong(&at, problem, "start each item with `- `");
+                &[]
+            }
+        };
+        if nodes.len() > most {
+            let at = node.at(path.clone());
+            let problem = format!("too many items ({})", nodes.len());
+            self.report.wrong(&at, problem, format!("the maximum is {most}"));
+        }
+        let path = path.clone();
+        let numbered = nodes.iter().take(most).enumerate();
+        numbered.map(move |(index, node)| (path.element(index), node))
+    }
+
+    fn report_duplicates(&self) {
+        let mut seen = std::collections::HashMap::new();
+        for entry in self.entries {
+            if let Some(first) = seen.insert(&*entry.key, &entry.key_origin) {
+                let at = At {
+                    origin: entry.key_origin.clone(),
+                    key: self.path(&entry.key),
+                };
+                self.report.wrong(
+                    &at,
+                    format!("duplicate key, first set at {first}"),
+                    "remove one of them",
+                );
+            }
+        }
+    }
+}
+
+fn read_scalar<T>(
+    node: &Node,
+    path: KeyPath,
+    report: &Report,
+    read: &impl Fn(&str) -> Result<T, Wrong>,
+) -> Option<Found<T>> {
+    let at = node.at(path);
+    match &node.value {
+        Value::Scalar(text) => match read(text) {
+            Ok(value) => return Some(Found { value, at }),
+            Err(Wrong { problem, remedy }) => report.wrong(&at, problem, remedy),
+        },
+        Value::Null => report.wrong(&at, "has no value", "set a value or remove the key"),
+        // YAML reads `group: paid` in a list as a mapping.
+        Value::Map(entries) if matches!(&entries[..], [entry] if PREFIXES.contains(&&*entry.key)) => {
+            let remedy = format!(
+                "write `{}:VALUE`, without a space after the colon",
+                entries[0].key
+            );
+            report.wrong(&at, "expected a single value, found a mapping", remedy);
+        }
+        Value::List(_) | Value::Map(_) => {
+            report.wrong(
+                &at,
+                format!("expected a single value, found {}", node.kind()),
+                "put the value directly after the colon",
+            );
+        }
+    }
+    None
+}

@@ -1,0 +1,136 @@
+//! The key `keys` of a consumer: its API keys and their expiry.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::schema::forms::REDACTED;
+use crate::schema::section_reader::{Element, Found, Section};
+use crate::text::scalars::{Wrong, wrong};
+use super::consumer::credential_hash;
+use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
+use weir_rules::UnixMillis;
+
+/// Reads the keys of `consumer`, and adds those that expire to `expiries`.
+pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Vec<Found<CredentialHash>> {
+    let elements = consumer.values_or_sections("keys", credential_hash);
+    let keys = elements
+        .into_iter()
+        .flatten()
+        .filter_map(|element| match element {
+            Element::Value(hash) => Some(hash),
+            Element::Section(mut section) => {
+                section.require("hash", "set it to the hash from `weir keygen api-key`");
+                let hash = section.value("hash", credential_hash);
+                let expires = section.value("expires", timestamp);
+                section.finish();
+                let hash = hash?;
+                expiries.extend(expires.map(|expires| (hash.value, expires.value)));
+                Some(hash)
+            }
+        });
+    keys.collect()
+}
+
+/// The offset is required, so that a key expires at the same instant on all nodes.
+fn timestamp(text: &str) -> Result<UnixMillis, Wrong> {
+    // The last day of 9999 is a common way to say "never", and lies beyond the range of `Timestamp`.
+    match text.replace("9999-12-31", "9999-12-29").parse::<Timestamp>() {
+        Ok(time) => Ok(UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0))),
+        Err(_) => wrong(
+            "invalid time",
+            "use a date, a time and an offset, such as `2030-01-31T00:00:00Z`",
+        ),
+    }
+}
+
+/// Returns the expiry of each API key of `consumer`, in the order of the configuration.
+pub(crate) fn expiry_of_each(
+    consumer: &Consumer,
+    expiries: &KeyExpiries,
+) -> impl Iterator<Item = Option<UnixMillis>> {
+    let credentials = consumer.credentials.iter();
+    let keys = credentials.filter(|credential| credential.kind == CredentialKind::Key);
+    keys.map(|key| expiries.get(&key.hash).copied())
+}
+
+pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
+    let keys = expiry_of_each(consumer, expiries).map(|expires| match expires {
+        None => json!(REDACTED),
+        Some(expires) => json!({"hash": REDACTED, "expires": expires.to_string()}),
+    });
+    keys.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderMap;
+
+    use crate::Config;
+use crate::load::layer::Layer;
+use super::*;
+use weir_auth::{Directory, Presentation, Source, Unproven};
+        
+    /// `date -ud 2030-01-31 +%s`, in milliseconds.
+    const EXPIRY: u64 = 1_896_048_000_000;
+
+    fn file(name: &str, port: u16, keys: &str) -> String {
+        format!(
+            "node_id: a\nlisten: 127.0.0.1:{port}\nroutes: [{{name: {name}, auth: on, respond: {{status: 200}}}}]\n\
+             consumers:\n- name: {name}\n  keys: {keys}\n"
+        )
+    }
+
+    fn expiring(key: &str) -> String {
+        let hash = CredentialHash::of_key(key.as_bytes());
+        format!("{{hash: '{hash}', expires: '2030-01-31T01:00:00+01:00'}}")
+    }
+
+    fn authenticate(config: &Config, key: &str, now: u64) -> Result<(), Unproven> {
+        let directory = Directory::with_expiries(&config.consumers, &config.extensions.key_expiries);
+        let request = Presentation {
+            headers: &HeaderMap::new(),
+            query: &format!("key={key}"),
+            tokens: None,
+        };
+        let caller =
+            directory.authenticate_at(&[Source::Query("key".to_owned())], request, || UnixMillis(now));
+        caller.map(drop).map_err(|rejection| rejection.unproven)
+    }
+
+    #[test]
+    fn a_key_is_rejected_and_reported_from_its_expiry() {
+        let lasting = CredentialHash::of_key(b"new");
+        let text = file("app", 8000, &format!("['{lasting}', {}]", expiring("old")));
+        let config = Config::from_yaml("w.yaml", &text).unwrap();
+        assert_eq!(authenticate(&config, "old", EXPIRY - 1), Ok(()));
+        assert_eq!(authenticate(&config, "old", EXPIRY), Err(Unproven::Wrong));
+        assert_eq!(authenticate(&config, "new", u64::MAX), Ok(()));
+
+        let layer = Layer::from_yaml("w.yaml", &text).unwrap();
+        assert!(config.expired_keys(&layer, UnixMillis(EXPIRY - 1)).is_empty());
+        let warnings = config.expired_keys(&layer, UnixMillis(EXPIRY));
+        let keys: Vec<_> = warnings.iter().map(|warning| &*warning.key).collect();
+        assert_eq!(keys, ["consumers[0].keys[1].expires"]);
+        assert_eq!(
+            config.to_json()["consumers"][0]["keys"],
+            json!([REDACTED, {"hash": REDACTED, "expires": "2030-01-31T00:00:00Z"}])
+        );
+    }
+
+    #[test]
+    fn the_last_day_of_9999_is_a_valid_expiry() {
+        assert!(timestamp("9999-12-31T23:59:59Z").is_ok_and(|time| time > UnixMillis(EXPIRY)));
+    }
+
+    #[test]
+    fn kubernetes_objects_expire_only_their_own_keys() {
+        let hash = format!("'{}'", CredentialHash::of_key(b"own"));
+        let own = Config::from_yaml("w.yaml", &file("own", 8000, &hash)).unwrap();
+        for (key, expected) in [("own", Ok(())), ("other", Err(Unproven::Wrong))] {
+            let objects = Config::from_yaml("objects", &file("other", 8010, &expiring(key))).unwrap();
+            let both = own.clone().beside(objects).unwrap();
+            assert_eq!(authenticate(&both, key, EXPIRY - 1), Ok(()));
+            assert_eq!(authenticate(&both, key, EXPIRY), expected);
+        }
+    }
+}

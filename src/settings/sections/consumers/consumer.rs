@@ -1,0 +1,218 @@
+//! The keys `consumers`, `consumer_groups` and `auth`: whom requests can be from, and how they prove it.
+
+
+use std::collections::HashMap;
+
+use serde_json::{Map, Value, json};
+
+use crate::diagnostics::error::{At, Report};
+use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
+use crate::load::secrets::reject_placeholder;
+use crate::schema::forms::REDACTED;
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::traffic::Names;
+use crate::text::scalars::{Wrong, shown, wrong};
+use super::api_keys::expiry_of_each;
+use super::auth::{auth, auth_to_json};
+use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
+
+
+/// Most consumers: a node searches them by their keys, and reads them at once.
+const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
+
+/// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
+const NAME_BYTES_MAX: usize = 128;
+
+/// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`At`].
+pub(crate) type Uses<K> = HashMap<K, Box<str>>;
+
+fn cited(at: &At) -> Box<str> {
+    format!("{} at {}", at.key, at.origin).as_str().into()
+}
+
+/// Reads the groups and the consumers, and notes their names.
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    names: &mut Names,
+    report: &Report,
+) -> (Vec<String>, Vec<Consumer>) {
+    let groups = root.values("consumer_groups", group_name);
+    let is_declared = groups.is_some();
+    let groups = groups.map_or(Vec::new(), |list| list.value);
+    for group in &groups {
+        unique(&mut names.groups, &group.value, &group.at, "group", report);
+    }
+    let sections = root.sections_up_to("consumers", CONSUMERS_MAX);
+    let mut taken = Taken::default();
+    taken.credentials.reserve(sections.len());
+    names.consumers.reserve(sections.len());
+    let mut consumers = Vec::with_capacity(sections.len());
+    for section in sections {
+        let consumer = consumer(section, names, is_declared, &mut taken, report);
+        // The lists of a clone have no spare capacity.
+        consumers.extend(consumer.iter().cloned());
+    }
+    (groups.into_iter().map(|found| found.value).collect(), consumers)
+}
+
+/// What one consumer has, and so no other.
+#[derive(Default)]
+struct Taken {
+    credentials: Uses<CredentialHash>,
+    issuers: Uses<String>,
+}
+
+fn consumer(
+    mut section: Section<'_>,
+    names: &mut Names,
+    groups_declared: bool,
+    taken: &mut Taken,
+    report: &Report,
+) -> Option<Consumer> {
+    section.require("name", "set a unique name");
+    let name = section.value("name", consumer_name);
+    let mut text = |key| section.value(key, consumer_name).map(|found| found.value);
+    let (id, custom_id) = (text("id"), text("custom_id"));
+    let groups = section
+        .values("groups", group_name)
+        .map_or(Vec::new(), |list| list.value);
+    for group in &groups {
+        if names.groups.contains_key(&group.value) {
+            continue;
+        }
+        if groups_declared {
+            names.groups_wanted.push(group.clone());
+        } else {
+            names.groups.insert(group.value.clone(), cited(&group.at));
+        }
+    }
+    let keys = super::api_keys::read(&mut section, &mut names.extensions.key_expiries);
+    let mut all: Vec<(CredentialKind, Found<CredentialHash>)> =
+        keys.into_iter().map(|key| (CredentialKind::Key, key)).collect();
+    let mut basic = section.section("basic");
+    for username in basic.keys() {
+        if username.is_empty() || username.contains(':') || username.len() > NAME_BYTES_MAX {
+            let problem = format!("invalid username `{}`", shown(username));
+            report.wrong(&basic.at_of(username), problem, "use 1 to 128 bytes without `:`");
+        }
+        let hash = basic.value(username, |text| credential(text, Some(username)));
+        all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));
+    }
+    basic.finish();
+    let issuers = super::issuers::read(&mut section, &mut taken.issuers, report);
+    section.finish();
+    let mut held = Vec::new();
+    for (kind, hash) in all {
+        if let Some(first) = taken.credentials.insert(hash.value, cited(&hash.at)) {
+            let problem = format!("duplicate credential, first used by {first}");
+            report.wrong(
+                &hash.at,
+                problem,
+                "create a separate credential for each consumer with `weir keygen api-key`",
+            );
+        }
+        held.push(Credential {
+            kind,
+            hash: hash.value,
+        });
+    }
+    let name = name?;
+    unique(&mut names.consumers, &name.value, &name.at, "consumer", report);
+    Some(Consumer {
+        name: name.value,
+        id,
+        custom_id,
+        groups: groups.into_iter().map(|found| found.value).collect(),
+        credentials: held,
+        issuers,
+    })
+}
+
+pub(crate) fn unique(known: &mut Uses<String>, name: &str, at: &At, kind: &str, report: &Report) {
+    if let Some(first) = known.get(name) {
+        let problem = format!("duplicate {kind} `{name}`, first used by {first}");
+        report.wrong(at, problem, "remove one of them");
+    } else {
+        known.insert(name.to_owned(), cited(at));
+    }
+}
+
+pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
+    credential(text, None)
+}
+
+/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
+fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
+    if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
+        reject_placeholder(secret)?;
+        return Ok(match username {
+            Some(username) => CredentialHash::of_password(username, secret),
+            None => CredentialHash::of_key(secret.as_bytes()),
+        });
+    }
+    text.parse().or_else(|error: weir_auth::NoHash| {
+        wrong(
+            error.to_string(),
+            "use `sha256:` and 64 hex digits; `weir keygen api-key` creates a key and its hash, or hashes \
+             an existing key with --stdin",
+        )
+    })
+}
+
+/// Reads the name of a consumer, or an id.
+pub(crate) fn consumer_name(text: &str) -> Result<String, Wrong> {
+    let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
+        Ok(text.to_owned())
+    } else {
+        let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
+        wrong(
+            problem,
+            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
+        )
+    }
+}
+
+/// Reads the name of a group. Upstreams get them in one list.
+pub(crate) fn group_name(text: &str) -> Result<String, Wrong> {
+    match text.contains(',') {
+        true => wrong(
+            format!("group name `{}` contains a comma", shown(text)),
+            "remove the comma, which separates groups in headers",
+        ),
+        false => consumer_name(text),
+    }
+}
+
+/// Texts as a file would list them; null for none.
+pub(super) fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
+    let texts: Vec<Value> = texts.map(Into::into).collect();
+    Some(texts).filter(|texts| !texts.is_empty()).into()
+}
+
+/// The consumers, as a file would say them; null for none.
+pub(crate) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {
+    match consumers {
+        [] => Value::Null,
+        some => some.iter().map(|one| to_json(one, expiries)).collect(),
+    }
+}
+
+fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
+    let basic = consumer
+        .credentials
+        .iter()
+        .filter_map(|credential| match &credential.kind {
+            CredentialKind::Basic(username) => Some((username.clone(), REDACTED.into())),
+            CredentialKind::Key => None,
+        });
+    json!({
+        "name": consumer.name,
+        "id": consumer.id,
+        "custom_id": consumer.custom_id,
+        "groups": consumer.groups,
+        "keys": super::api_keys::to_json(consumer, expiries),
+        "basic": basic.collect::<Map<_, _>>(),
+        "tokens": super::issuers::to_json(&consumer.issuers),
+    })
+}

@@ -1,0 +1,188 @@
+//! The key `tokens` of a consumer: who signs tokens for it.
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::Report;
+use crate::load::secrets::reject_placeholder;
+use crate::schema::section_reader::Section;
+use crate::sections::syntax::{pem, path};
+use crate::text::scalars::{Wrong, shown, word, wrong};
+use super::claims;
+use super::claims::claim_value;
+use super::consumer::{Uses, listed, unique};
+use super::settings::ALGORITHMS;
+use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
+
+/// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
+const KEY_BYTES_MAX: usize = 8 * 1024;
+
+/// Reads the issuers of one consumer. None is another's as well, for a token is of one.
+pub(crate) fn read(consumer: &mut Section<'_>, taken: &mut Uses<String>, report: &Report) -> Vec<Issuer> {
+    let sections = consumer.sections("tokens").into_iter();
+    sections
+        .filter_map(|section| issuer(section, taken, report))
+        .collect()
+}
+
+fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -> Option<Issuer> {
+    section.require("issuer", "set it to the `iss` claim of the tokens");
+    let name = section.value("issuer", claim_value);
+    let secrets = section.values("secret", secret);
+    let public = section.values("public_key", public_key);
+    let (published, fetch) = key_source(&mut section, name.as_ref().map(|found| &*found.value), report);
+    let claims = claims::read(&mut section);
+    let algorithm = section.value("algorithm", algorithm);
+    section.reject_empty("audience", "add an audience, or remove the key to accept all");
+    let audiences = section.values("audience", claim_value);
+    if !["secret", "public_key", "jwks", "discovery"]
+        .iter()
+        .any(|key| section.has(key))
+    {
+        let remedy = "set `secret`, `public_key`, `jwks` or `discovery`";
+        report.wrong(&section.at, "the JWT issuer has no verification key", remedy);
+    }
+    section.finish();
+    let keys: Vec<_> = [secrets, public]
+        .into_iter()
+        .flatten()
+        .flat_map(|list| list.value)
+        .collect();
+    for key in &keys {
+        if let Some(algorithm) = algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
+            let problem = format!("the key cannot be used with {}", algorithm.value);
+            report.wrong(&key.at, problem, "change or remove `algorithm`");
+        }
+    }
+    let name = name?;
+    let has_audience = audiences.as_ref().is_some_and(|list| !list.value.is_empty());
+    if name.value.contains(TENANT_PLACEHOLDER) && !has_audience {
+        let problem = "a multi-tenant issuer without `audience` would accept tokens for any application";
+        report.wrong(&name.at, problem, "set `audience` to your application ID");
+    }
+    unique(taken, &name.value, &name.at, "issuer", report);
+    Some(Issuer {
+        name: name.value,
+        keys: keys.into_iter().map(|found| found.value).collect(),
+        published,
+        fetch,
+        claims,
+        algorithm: algorithm.map(|found| found.value),
+        audiences: audiences.map_or(Vec::new(), |list| {
+            list.value.into_iter().map(|found| found.value).collect()
+        }),
+    })
+}
+
+/// Reads where and how the keys of `issuer` are fetched.
+fn key_source(
+    section: &mut Section<'_>,
+    issuer: Option<&str>,
+    report: &Report,
+) -> (Option<KeysUrl>, FetchOptions) {
+    let jwks = section.value("jwks", keys_url).map(|found| found.value);
+    let discovery = section.value("discovery", |text| match word(text) {
+        "on" => Ok(issuer.and_then(well_known)),
+        _ => keys_url(text).map(Some),
+    });
+    let fetch = FetchOptions {
+        discovered_issuer: discovery.as_ref().and(issuer).map(str::to_owned),
+        ca: section.value("ca", pem).map(|found| found.value),
+        bearer_token_file: section.value("bearer_token_file", path).map(|found| found.value),
+    };
+    let invalid = |problem, remedy| report.wrong(&section.at, problem, remedy);
+    let url = match (jwks, discovery) {
+        (Some(jwks), Some(_)) => {
+            invalid(
+                "`jwks` and `discovery` are mutually exclusive",
+                "remove one of them",
+            );
+            Some(jwks)
+        }
+        (None, Some(discovery)) if discovery.value.is_none() => {
+            invalid(
+                "the discovery URL cannot be derived from `issuer`",
+                "set `discovery` to the URL of the document",
+            );
+            None
+        }
+        (jwks, discovery) => jwks.or(discovery.and_then(|found| found.value)),
+    };
+    if (fetch.ca.is_some() || fetch.bearer_token_file.is_some()) && !url.as_ref().is_some_and(|url| url.tls) {
+        invalid(
+            "`ca` and `bearer_token_file` require HTTPS",
+            "use an `https` URL in `jwks` or `discovery`",
+        );
+    }
+    (url, fetch)
+}
+
+/// Reads a secret, which no message repeats.
+fn secret(text: &str) -> Result<TokenKey, Wrong> {
+    reject_placeholder(text)?;
+    if text.is_empty() || text.len() > KEY_BYTES_MAX {
+        return wrong("the secret is empty or too long", "");
+    }
+    TokenKey::of_secret(text).or_else(|error| wrong(error.to_string(), ""))
+}
+
+fn public_key(text: &str) -> Result<TokenKey, Wrong> {
+    if text.len() > KEY_BYTES_MAX {
+        return wrong("the public key is too long", "");
+    }
+    let remedy = "use a YAML block scalar (`|`) that starts with `-----BEGIN PUBLIC KEY-----`";
+    TokenKey::of_pem(text).or_else(|error| wrong(error.to_string(), remedy))
+}
+
+fn keys_url(text: &str) -> Result<KeysUrl, Wrong> {
+    text.parse().or_else(|error: NoKeysUrl| {
+        wrong(
+            error.to_string(),
+            "use a URL such as `https://id.example.com/.well-known/jwks.json`",
+        )
+    })
+}
+
+fn algorithm(text: &str) -> Result<&'static str, Wrong> {
+    let found = ALGORITHMS.iter().find(|known| **known == text);
+    found.copied().map_or_else(
+        || {
+            let known = ALGORITHMS.iter().find(|known| known.eq_ignore_ascii_case(text));
+            let remedy = match known {
+                Some(known) => format!("use `{known}`"),
+                None => format!("use one of {}", ALGORITHMS.join(", ")),
+            };
+            wrong(format!("unsupported JWT algorithm `{}`", shown(text)), remedy)
+        },
+        Ok,
+    )
+}
+
+/// The issuers, as a file would say them.
+pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
+    let one = |issuer: &Issuer| {
+        let keys = |is_secret: bool| {
+            let keys = issuer.keys.iter().filter(|key| key.is_secret() == is_secret);
+            listed(keys.map(TokenKey::as_str))
+        };
+        let url = |is_discovery: bool| {
+            let url = issuer
+                .published
+                .as_ref()
+                .filter(|_| issuer.fetch.is_discovery() == is_discovery);
+            url.map(ToString::to_string)
+        };
+        json!({
+            "issuer": issuer.name,
+            "secret": keys(true),
+            "public_key": keys(false),
+            "jwks": url(false),
+            "discovery": url(true),
+            "ca": issuer.fetch.ca,
+            "bearer_token_file": issuer.fetch.bearer_token_file,
+            "claims": claims::to_json(&issuer.claims),
+            "algorithm": issuer.algorithm,
+            "audience": listed(issuer.audiences.iter().map(String::as_str)),
+        })
+    };
+    issuers.iter().map(one).collect()
+}

@@ -1,0 +1,448 @@
+//! Domains and their descriptors: what is limited, as a tree of keys and values.
+
+use std::collections::HashMap;
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use crate::Config;
+use crate::diagnostics::error::{At, Report, did_you_mean};
+use crate::operations::json::period_text;
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::replication::bounded::BoundedConfig;
+use crate::sections::rules::bounded_mode::check_windows as check_bounded;
+use crate::sections::rules::windows::check_windows;
+use crate::sections::syntax::{sync_mode, window_limit};
+use crate::text::scalars::{Wrong, shown, wrong};
+use super::ratelimit as keys;
+use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
+
+/// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
+const TEXT_BYTES_MAX: usize = 256;
+
+/// A week, which the calendar of rules does not have.
+const WEEK_MILLIS: u64 = 7 * 24 * 3600 * 1000;
+
+/// What callers that name this domain are limited by.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DomainConfig {
+    /// The name that callers give.
+    pub name: String,
+    /// What the first entry of a descriptor may be.
+    pub descriptors: Vec<DescriptorConfig>,
+}
+
+/// One entry that descriptors may have at this place, and what follows from it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescriptorConfig {
+    /// The key of the entry.
+    pub key: String,
+    /// Its value, in which `*` matches any text. `None`: any that no other descriptor here names.
+    pub value: Option<String>,
+    /// The limit of descriptors that end with this entry.
+    pub limit: DescriptorLimit,
+    /// Counts and reports, and denies nobody.
+    pub shadow: bool,
+    /// What the next entry may be.
+    pub descriptors: Vec<DescriptorConfig>,
+    /// How its limit interacts with other values and other limits.
+    pub options: DescriptorOptions,
+}
+
+/// Descriptor options of envoyproxy/ratelimit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DescriptorOptions {
+    /// A request is denied only when all of its limits in quota mode are exceeded.
+    pub quota_mode: bool,
+    /// All values that match the pattern share one counter.
+    pub share_threshold: bool,
+    /// Names of the limits that do not apply to a request that matches this one.
+    pub replaces: Vec<String>,
+}
+
+/// The limit of a descriptor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DescriptorLimit {
+    /// None: it is not known to the service.
+    None,
+    /// None, and the caller is told so.
+    Unlimited,
+    /// Nothing is admitted: 0 requests per unit.
+    Nothing {
+        /// The unit.
+        period: Period,
+        /// What callers are told that the limit is called.
+        name: Option<String>,
+    },
+    /// A rule that counts by all entries.
+    Rule {
+        /// The rule.
+        rule: Box<Rule>,
+        /// What callers are told that the limit is called.
+        name: Option<String>,
+    },
+}
+
+impl DescriptorConfig {
+    /// Adds the rules of this descriptor and of those below it.
+    pub(crate) fn add_rules(&self, rules: &mut Vec<Rule>) {
+        if let DescriptorLimit::Rule { rule, .. } = &self.limit {
+            rules.push((**rule).clone());
+        }
+        self.descriptors.iter().for_each(|below| below.add_rules(rules));
+    }
+
+    fn to_json(&self) -> Value {
+        let mut json = json!({
+            "key": self.key,
+            "value": self.value,
+            "shadow_mode": self.shadow,
+            "quota_mode": self.options.quota_mode,
+            "share_threshold": self.options.share_threshold,
+            "descriptors": self.descriptors.iter().map(Self::to_json).collect::<Value>(),
+        });
+        match &self.limit {
+            DescriptorLimit::None => {}
+            DescriptorLimit::Unlimited => json["rate_limit"] = json!({ "unlimited": true }),
+            DescriptorLimit::Nothing { period, name } => {
+                json["rate_limit"] =
+                    json!({ "unit": unit_text(*period), "requests_per_unit": 0, "name": name });
+            }
+            DescriptorLimit::Rule { rule, name } if !self.options.replaces.is_empty() => {
+                // Only `rate_limit` has `replaces`, so there is one window.
+                json["rate_limit"] = json!({
+                    "unit": rule.windows.first().map(|window| unit_text(window.period)),
+                    "requests_per_unit": rule.windows.first().map(|window| window.limit.hits()),
+                    "name": name,
+                });
+                json["mode"] = json!(rule.mode);
+            }
+            DescriptorLimit::Rule { rule, name } => {
+                json["windows"] = rule.windows.iter().map(ToString::to_string).collect::<Value>();
+                json["mode"] = json!(rule.mode);
+                json["name"] = json!(name);
+            }
+        }
+        if !self.options.replaces.is_empty() {
+            let replaces = self.options.replaces.iter().map(|name| json!({ "name": name }));
+            json["rate_limit"]["replaces"] = replaces.collect();
+        }
+        json
+    }
+}
+
+impl DomainConfig {
+    /// Escapes a domain, key or value for use in a rule name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn escape(text: &str) -> String {
+        escaped(text)
+    }
+
+    /// As a file would say it.
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "domain": self.name,
+            "descriptors": self.descriptors.iter().map(DescriptorConfig::to_json).collect::<Value>(),
+        })
+    }
+}
+
+impl Config {
+    /// Starts the names of the hidden rules of [`Config::limiter_rules`]. No configured rule can have such a name.
+    #[doc(hidden)]
+    pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
+
+    /// The periods of limits that come with a request: Envoy's units, and others that applications often use.
+    pub const REQUEST_LIMIT_PERIODS: [&str; 16] = [
+        "second", "10s", "30s", "minute", "5m", "10m", "15m", "30m", "hour", "12h", "day", "7d", "30d",
+        "month", "365d", "year",
+    ];
+
+    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of these
+    /// periods, which counts descriptors whose limit comes with the request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limiter_rules(&self) -> Vec<Rule> {
+        let has_service = self.ratelimit.listen.is_some() || self.ratelimit.insecure;
+        let periods = Self::REQUEST_LIMIT_PERIODS;
+        let hidden = periods.into_iter().filter(|_| has_service).map(|period| {
+            let window = format!("{}/{period}", u32::MAX)
+                .parse()
+                .expect("the window is valid");
+            let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
+            rule.count_by = CountBy::Descriptor;
+            // Tokens are shared out before any request states its limit.
+            rule.mode = Some(match self.sync.mode {
+                SyncMode::Local => SyncMode::Local,
+                _ => SyncMode::Gossip,
+            });
+            rule
+        });
+        let configured = self.limits.rules.iter().map(|it| it.rule.clone());
+        configured.chain(hidden).collect()
+    }
+}
+
+/// Reads all domains.
+pub(crate) fn domains(
+    section: &mut Section<'_>,
+    modes: (SyncMode, &BoundedConfig),
+    report: &Report,
+) -> Vec<DomainConfig> {
+    let mut names = HashMap::new();
+    let mut domains = Vec::new();
+    for mut section in section.sections("domains") {
+        section.require("domain", "set it to the domain that callers send");
+        let name = section.value("domain", plain_text);
+        let path = name.as_ref().map_or(String::new(), |name| escaped(&name.value));
+        if let Some(name) = &name {
+            unique(&mut names, name.value.clone(), &name.at, "domain", report);
+        }
+        let reader = Reader { modes, report };
+        let descriptors = reader.level(&mut section, &path);
+        section.finish();
+        domains.extend(name.map(|name| DomainConfig {
+            name: name.value,
+            descriptors,
+        }));
+    }
+    domains
+}
+
+struct Reader<'r> {
+    modes: (SyncMode, &'r BoundedConfig),
+    report: &'r Report,
+}
+
+impl Reader<'_> {
+    /// Reads what may stand at one place. The nesting of files is bounded, and so is this recursion.
+    fn level(&self, section: &mut Section<'_>, path: &str) -> Vec<DescriptorConfig> {
+        let mut known = HashMap::new();
+        let mut level = Vec::new();
+        for section in section.sections("descriptors") {
+            let at = section.at.clone();
+            let Some(descriptor) = self.descriptor(section, path) else {
+                continue;
+            };
+            let entry = (descriptor.key.clone(), descriptor.value.clone());
+            unique(&mut known, entry, &at, "descriptor", self.report);
+            level.push(descriptor);
+        }
+        level
+    }
+
+    fn descriptor(&self, mut section: Section<'_>, path: &str) -> Option<DescriptorConfig> {
+        section.require("key", "set the descriptor entry key, such as `remote_address`");
+        let key = section.value("key", plain_text);
+        let value = section.value("value", plain_text).map(|found| found.value);
+        let path = key.as_ref().map_or(path.to_owned(), |key| {
+            let value = value
+                .as_ref()
+                .map_or(String::new(), |value| format!("={}", escaped(value)));
+            format!("{path}/{}{value}", escaped(&key.value))
+        });
+        let mut replaces = Vec::new();
+        let limit = self.limit(&mut section, &path, &mut replaces);
+        let shadow = section.read(&keys::SHADOW_MODE);
+        let options = DescriptorOptions {
+            quota_mode: section.read(&keys::QUOTA_MODE),
+            share_threshold: section.read(&keys::SHARE_THRESHOLD),
+            replaces,
+        };
+        if options.share_threshold && !path.rsplit('/').next().is_some_and(|last| last.contains('*')) {
+            // Reported at the value, which is what lacks the wildcard.
+            let problem = "`share_threshold` requires a value with `*`";
+            let remedy = "add a wildcard, or remove `share_threshold`";
+            self.report.wrong(&section.at_of("value"), problem, remedy);
+        }
+        // What it says is about metrics of that service.
+        section.expect_key("detailed_metric");
+        section.expect_key("value_to_metric");
+        section.expect_key("metadata");
+        let descriptors = self.level(&mut section, &path);
+        section.finish();
+        Some(DescriptorConfig {
+            key: key?.value,
+            value,
+            limit: limit?,
+            shadow,
+            descriptors,
+            options,
+        })
+    }
+
+    /// `windows`, as rules have it, or `rate_limit`.
+    fn limit(
+        &self,
+        section: &mut Section<'_>,
+        path: &str,
+        replaces: &mut Vec<String>,
+    ) -> Option<DescriptorLimit> {
+        let at = section.at.clone();
+        let windows = section.values("windows", window_limit);
+        let mode = section.value("mode", sync_mode);
+        let name = section.value("name", plain_text).map(|found| found.value);
+        let rate_limit = section.has("rate_limit").then(|| section.section("rate_limit"));
+        section.expect_key("rate_limit");
+        let written = section.has("windows");
+        let mode_value = mode.as_ref().map(|found| found.value);
+        let limit = match (written, rate_limit) {
+            (true, Some(rate_limit)) => {
+                let problem = "`windows` and `rate_limit` are mutually exclusive";
+                self.report.wrong(&rate_limit.at, problem, "remove one of them");
+                return None;
+            }
+            (true, None) => {
+                section.require_elements("windows", "add at least one window, such as `5/minute`");
+                let windows = windows?;
+                check_windows(&windows, self.report);
+                let windows: Vec<_> = windows.value;
+                (!windows.is_empty()).then(|| self.rule(path, &windows, mode_value, name))?
+            }
+            (false, Some(rate_limit)) => self.rate_limit(rate_limit, path, mode_value, name, replaces)?,
+            (false, None) => DescriptorLimit::None,
+        };
+        if let (Some(mode), false) = (&mode, matches!(limit, DescriptorLimit::Rule { .. })) {
+            let problem = format!("`mode` has no effect because {} has no limit", at.key);
+            self.report
+                .wrong(&mode.at, problem, "add a limit, such as `windows: [5/minute]`");
+        }
+        Some(limit)
+    }
+
+    fn rate_limit(
+        &self,
+        mut section: Section<'_>,
+        path: &str,
+        mode: Option<SyncMode>,
+        name: Option<String>,
+        replaces: &mut Vec<String>,
+    ) -> Option<DescriptorLimit> {
+        let unlimited = section.find(&keys::UNLIMITED);
+        let unit = section.value("unit", unit);
+        let requests = section.find(&keys::REQUESTS_PER_UNIT);
+        let own_name = section.value("name", plain_text).map(|found| found.value);
+        let name = own_name.or(name);
+        *replaces = self.replaces(&mut section, name.as_deref());
+        if unlimited.is_some_and(|found| found.value) {
+            for key in ["unit", "requests_per_unit"] {
+                if section.has(key) {
+                    let at = section.at_of(key);
+                    let problem = "cannot be combined with `unlimited`";
+                    self.report.wrong(&at, problem, "remove this key or `unlimited`");
+                }
+            }
+            section.finish();
+            return Some(DescriptorLimit::Unlimited);
+        }
+        section.require("unit", "set a unit, such as `minute`");
+        section.require("requests_per_unit", "set it to an integer");
+        let at = section.at.clone();
+        section.finish();
+        let (period, requests) = (unit?.value, requests?.value);
+        let Some(limit) = Limit::try_new(requests) else {
+            return Some(DescriptorLimit::Nothing { period, name });
+        };
+        let value = WindowLimit { limit, period };
+        Some(self.rule(path, &[Found { value, at }], mode, name))
+    }
+
+    fn replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
+        let mut names = Vec::new();
+        for mut section in rate_limit.sections("replaces") {
+            section.require("name", "set it to the name of another limit");
+            match section.value("name", plain_text) {
+                Some(found) if Some(found.value.as_str()) == own_name => {
+                    self.report
+                        .wrong(&found.at, "a limit cannot replace itself", "remove this entry");
+                }
+                found => names.extend(found.map(|found| found.value)),
+            }
+            section.finish();
+        }
+        names
+    }
+
+    fn rule(
+        &self,
+        path: &str,
+        windows: &[Found<WindowLimit>],
+        mode: Option<SyncMode>,
+        name: Option<String>,
+    ) -> DescriptorLimit {
+        let (cluster_mode, bounded) = self.modes;
+        check_bounded(mode.unwrap_or(cluster_mode), windows, bounded, self.report);
+        let mut rule = Rule::new(path, windows.iter().map(|found| found.value));
+        rule.count_by = CountBy::Descriptor;
+        rule.mode = mode;
+        let rule = Box::new(rule);
+        DescriptorLimit::Rule { rule, name }
+    }
+}
+
+/// Reports what is there already.
+fn unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, At>, key: K, at: &At, kind: &str, report: &Report) {
+    if let Some(first) = known.get(&key) {
+        let problem = format!(
+            "duplicate {kind}, first defined by {} at {}",
+            first.key, first.origin
+        );
+        report.wrong(at, problem, "remove one of them");
+    } else {
+        known.insert(key, at.clone());
+    }
+}
+
+/// Reads a domain, a key, a value or a name.
+fn plain_text(text: &str) -> Result<String, Wrong> {
+    if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            format!(
+                "`{}` is empty, too long or contains control characters",
+                shown(text)
+            ),
+            format!("use 1 to {TEXT_BYTES_MAX} bytes without control characters"),
+        )
+    }
+}
+
+/// Reads a unit of time, in any case.
+fn unit(text: &str) -> Result<Period, Wrong> {
+    const UNITS: [&str; 7] = ["second", "minute", "hour", "day", "week", "month", "year"];
+    let lower = text.to_ascii_lowercase();
+    if !UNITS.contains(&lower.as_str()) {
+        let mut remedy = did_you_mean(&lower, UNITS);
+        if remedy.is_empty() {
+            remedy = format!("use {}", UNITS.join(", "));
+        }
+        return wrong(format!("unknown unit `{}`", shown(text)), remedy);
+    }
+    let period = if lower == "week" { "7d" } else { lower.as_str() };
+    period
+        .parse()
+        .or_else(|error: weir_rules::RuleError| wrong(error.to_string(), ""))
+}
+
+fn unit_text(period: Period) -> String {
+    match period {
+        Period::Every(millis) if millis.get() == WEEK_MILLIS => "week".to_owned(),
+        other => period_text(other),
+    }
+}
+
+/// `text` without what separates the parts of a rule's name, or makes it hard to read: percent-encoded, as in a URL.
+fn escaped(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-_.:*@".contains(&byte) {
+            escaped.push(char::from(byte));
+        } else {
+            write!(escaped, "%{byte:02X}").expect("a String takes every text");
+        }
+    }
+    escaped
+}

@@ -1,0 +1,151 @@
+//! The section `limits.snapshot`: where counts of long windows are kept for a restart of all nodes at once.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::{At, Report};
+use crate::operations::json::text;
+use crate::schema::forms::FILE;
+use crate::schema::section_reader::Section;
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Duration as Between, Text};
+use crate::sections::replication::sync::SyncConfig;
+use crate::sections::syntax::path;
+use super::limits::LimitsConfig;
+use weir_rules::SyncMode;
+
+/// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
+pub const KEPT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
+
+/// Where and how often.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SnapshotConfig {
+    /// The file; each node has its own.
+    pub path: PathBuf,
+    /// How often it is written; what was counted since is forgotten if all nodes are killed at once.
+    pub interval: Duration,
+}
+
+impl SnapshotConfig {
+    /// The section, as a file would say it.
+    pub(crate) fn to_json(&self) -> Value {
+        json!({ "path": self.path, "interval": text(self.interval) })
+    }
+}
+
+static PATH: Setting<PathBuf> = key("path", Text(&FILE))
+    .means("Snapshot file; one per node.")
+    .required()
+    .flag("--snapshot", "FILE")
+    .help("Snapshot file that persists long-window counters across a full cluster restart; one per node")
+    .read_by(path);
+
+static INTERVAL: Setting<Duration> = key("interval", Between("1s", "1day"))
+    .means("Write interval. Also written at shutdown.")
+    // What a power cut may forget of a day's quota; writing a million counts takes a second of a disk.
+    .or("1m")
+    .typed();
+
+pub(crate) static SNAPSHOT: Settings = section("snapshot", &[PATH.key, INTERVAL.key]);
+
+/// Reads the section, if there is one, below `limits`.
+pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
+    let is_given = limits.is_section("snapshot");
+    let mut section = limits.section("snapshot");
+    if is_given {
+        section.require("path", "set it to a file on persistent storage");
+    }
+    let file = section.find(&PATH);
+    let interval = section.read(&INTERVAL);
+    section.finish();
+    file.map(|file| SnapshotConfig {
+        path: file.value,
+        interval,
+    })
+}
+
+/// Refuses what would not be kept. Counts that peers were told are those of a replica that is gone, and a node in local mode
+/// goes by its own.
+pub(crate) fn check(at: &At, limits: &LimitsConfig, sync: &SyncConfig, report: &Report) {
+    if limits.snapshot.is_none() || !sync.audit {
+        return;
+    }
+    let is_lost = limits.rules.iter().find(|rule| {
+        let mut windows = rule.counted_windows();
+        rule.mode.unwrap_or(sync.mode) == SyncMode::Local
+            && windows.any(|window| window.period.nominal() >= KEPT_WINDOW_MIN)
+    });
+    if let Some(rule) = is_lost {
+        let problem = format!(
+            "snapshots cannot persist the counters of rule `{}`, which is in `local` mode with \
+             `sync.audit` enabled",
+            rule.name
+        );
+        report.wrong(
+            at,
+            problem,
+            "disable snapshots or `sync.audit`, or set `mode: gossip` on the rule",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+
+    const BASE: &str = "node_id: a\nupstreams: [{name: up, targets: [http://h:1]}]\n";
+
+    fn read(section: &str) -> Result<Config, String> {
+        Config::from_yaml("test", &format!("{BASE}{section}")).map_err(|errors| errors.to_string())
+    }
+
+    #[test]
+    fn a_snapshot_needs_a_file_and_has_an_interval() {
+        assert_eq!(read("").unwrap().limits.snapshot, None);
+        let config = read("limits: {snapshot: {path: /var/lib/weir/counts}}").unwrap();
+        let snapshot = config.limits.snapshot.clone().unwrap();
+        assert_eq!(
+            (snapshot.path.to_str(), snapshot.interval.as_secs()),
+            (Some("/var/lib/weir/counts"), 60)
+        );
+        assert_eq!(config.to_json()["limits"]["snapshot"]["interval"], "1m");
+        for (wrong, expected) in [
+            ("{interval: 5s}", "path"),
+            ("{path: a, interval: 1ms}", "interval"),
+            ("{path: a, every: 1m}", "every"),
+        ] {
+            let error = read(&format!("limits: {{snapshot: {wrong}}}")).unwrap_err();
+            assert!(error.contains(expected), "{wrong}: {error}");
+        }
+    }
+
+    #[test]
+    fn counts_of_local_rules_that_are_audited_cannot_be_kept() {
+        let with = |sync: &str, rule: &str| {
+            let rules = format!("rules: [{{name: r, {rule}}}]");
+            read(&format!(
+                "limits: {{snapshot: {{path: a}}}}\nsync: {{{sync}}}\n{rules}"
+            ))
+        };
+        for (sync, rule) in [
+            ("mode: local, audit: true", "windows: [5/minute, 9/hour]"),
+            ("audit: true", "windows: 9/day, mode: local"),
+        ] {
+            let error = with(sync, rule).unwrap_err();
+            assert!(
+                error.contains("limits.snapshot: snapshots cannot persist the counters of rule `r`"),
+                "{error}"
+            );
+        }
+        for (sync, rule) in [
+            ("mode: local", "windows: 9/day"),
+            ("audit: true", "windows: 9/day"),
+            ("mode: local, audit: true", "windows: 9/minute"),
+            ("mode: local, audit: true", "windows: 9/day, mode: gossip"),
+        ] {
+            with(sync, rule).unwrap_or_else(|error| panic!("{sync} {rule}: {error}"));
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The section `log`: the node's own log.
+
+use serde_json::json;
+
+use crate::schema::forms::LOG_FILTER;
+use crate::schema::section_reader::Section;
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, Text};
+use crate::sections::syntax::log_filter;
+
+/// Logging.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogConfig {
+    /// A `tracing` filter such as `info` or `weir=debug`.
+    pub filter: String,
+    /// One JSON object a line instead of text.
+    pub json: bool,
+}
+
+static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
+    .means(
+        "Log level (`error`, `warn`, `info`, `debug`, `off`) or per-target levels (`info,weir=debug`). \
+         `warning` is treated as `warn`, and `trace` as `debug`.",
+    )
+    // Starts, stops and what goes wrong; requests are not logged at this level.
+    .or("info")
+    .flag("--log", "FILTER")
+    .help(
+        "Log level (error, warn, info, debug, off) or per-target levels such as `info,weir=debug`; trace \
+         is treated as debug",
+    )
+    .value(|config| json!(config.log.filter))
+    .read_by(log_filter);
+
+static JSON: Setting<bool> = key("json", Boolean)
+    .means("Log JSON lines.")
+    .or("false")
+    .flag("--log-json", "BOOL")
+    .help("Write logs as JSON, one object per line")
+    .value(|config| json!(config.log.json))
+    .until_restart()
+    .typed();
+
+pub(crate) static LOG: Settings = section("log", &[FILTER.key, JSON.key]);
+
+/// Reads the section.
+pub(crate) fn read(root: &mut Section<'_>) -> LogConfig {
+    let mut section = root.section("log");
+    let log = LogConfig {
+        filter: section.read(&FILTER),
+        json: section.read(&JSON),
+    };
+    section.finish();
+    log
+}

@@ -1,0 +1,214 @@
+//! The section `bounded`: what the bounded mode assumes and gives up.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::diagnostics::error::{Report, did_you_mean};
+use crate::operations::json::{text, text_or};
+use crate::schema::section_reader::Section;
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, Duration as Between, Either, Integer, Words};
+use crate::text::scalars::{Wrong, shown, wrong};
+use super::cluster::ClusterConfig;
+use super::sync::SyncConfig;
+use weir_rules::{WithoutShare, token_wait};
+
+/// How the bounded mode behaves. In use only where the mode is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BoundedConfig {
+    /// How far the clocks of two members may differ: the promise rests on it.
+    pub skew: Duration,
+    /// Longest that a request waits for rights; zero never waits.
+    pub wait: Duration,
+    /// Whether the round-trip time extends `wait`, as it does unless a duration is configured.
+    pub wait_follows_round_trip: bool,
+    /// A cluster takes its first shares only once it has this many members.
+    pub min_roster: u32,
+    /// Whether it has to be a majority of the nodes that `cluster.dns` shows, too, since the operator named no number.
+    pub min_roster_by_dns: bool,
+    /// After which silence a member is dropped; `None`: never, only by `weir roster forget`.
+    pub forget_after: Option<Duration>,
+    /// Whether a node that founds a cluster of one waits for the next window, too.
+    pub strict_start: bool,
+    /// What a node without a share does.
+    pub when_without_share: WithoutShare,
+    /// Allows windows above [`LONG_WINDOW`](crate::sections::rules::bounded_mode::LONG_WINDOW).
+    pub allow_long_windows: bool,
+    /// Whether a node that comes back may take it that its former process has stopped.
+    pub retire_on_restart: bool,
+}
+
+impl BoundedConfig {
+    /// Returns the longest wait for tokens while the slowest peer has this round-trip time.
+    #[must_use]
+    pub fn wait_at(&self, round_trip: Duration) -> Duration {
+        if self.wait_follows_round_trip {
+            token_wait(self.wait, round_trip)
+        } else {
+            self.wait
+        }
+    }
+}
+
+static SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
+    .means(
+        "Maximum clock skew that the guarantee assumes; at most `sync.max_clock_skew`. A starting node \
+         waits this long for its first tokens.",
+    )
+    .or_else("`1s`, capped at `sync.max_clock_skew`")
+    .value(|config| text(config.bounded.skew).into())
+    .typed();
+
+/// Many times what NTP lets clocks differ by. A node that starts waits this long for its first share.
+const SKEW_UNLESS_LESS: Duration = Duration::from_secs(1);
+
+static WAIT: Setting<Option<Duration>> = key("wait", Either(&[Words(&["auto"]), Between("0s", "10s")]))
+    .means(
+        "Maximum wait for tokens from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
+         slowest peer, at most 2 s. Ends early if no node has tokens. The queue holds 256 requests per counter, \
+         4,096 in total; more are denied.",
+    )
+    .or("auto")
+    .value(|config| {
+        let bounded = &config.bounded;
+        text_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
+    })
+    .typed();
+
+/// Covers scheduling delays and a retransmission, and is short beside the time that an upstream takes.
+const WAIT_BASE: Duration = Duration::from_millis(20);
+
+static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
+    .means(
+        "Members required to bootstrap a cluster. Set it on every node to a majority of the maximum \
+         cluster size; a roster holds at most 256. Set it explicitly if a seed hostname is the node \
+         itself. With `cluster.dns`, a node bootstraps alone only if DNS lists no other node.",
+    )
+    .or_else("majority of this node, `cluster.seeds` and `cluster.dns` results")
+    // Where DNS has a say, there is no number yet.
+    .value(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
+    .typed();
+
+static FORGET_AFTER: Setting<Option<Duration>> = key(
+    "forget_after",
+    Either(&[Words(&["never"]), Between("1m", "30days")]),
+)
+.means(
+    "Time until an unreachable member and its share are removed. The guarantee then assumes that no \
+     partition lasts longer.",
+)
+.or("never")
+.value(|config| text_or(config.bounded.forget_after, "never"))
+.typed();
+
+static STRICT_START: Setting<bool> = key("strict_start", Boolean)
+    .means(
+        "With `min_roster: 1`, make the first node wait for the next window. Otherwise it may reuse \
+         tokens spent before a crash.",
+    )
+    .or("false")
+    .value(|config| json!(config.bounded.strict_start))
+    .typed();
+
+static WHEN_WITHOUT_SHARE: Setting<WithoutShare> = key("when_without_share", Words(WITHOUT_SHARE_WORDS))
+    .means(
+        "Behavior when the node has no share of a window and gets no tokens from peers. `gossip` and \
+         `local` fail open, suspending the guarantee.",
+    )
+    .or("deny")
+    .value(|config| config.bounded.when_without_share.to_string().into())
+    .read_by(without_share);
+
+static ALLOW_LONG_WINDOWS: Setting<bool> = key("allow_long_windows", Boolean)
+    .means("Allow windows over one hour. A crashed node's tokens are lost until the window ends.")
+    .or("false")
+    .value(|config| json!(config.bounded.allow_long_windows))
+    .typed();
+
+static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
+    .means(
+        "Assume that the previous process has stopped when a node ID reappears at a different gossip \
+         address. Safe only if the platform guarantees it, as StatefulSets do.",
+    )
+    .or("false")
+    .value(|config| json!(config.bounded.retire_on_restart))
+    .typed();
+
+pub(crate) static BOUNDED: Settings = section(
+    "bounded",
+    &[
+        SKEW.key,
+        WAIT.key,
+        MIN_ROSTER.key,
+        FORGET_AFTER.key,
+        STRICT_START.key,
+        WHEN_WITHOUT_SHARE.key,
+        ALLOW_LONG_WINDOWS.key,
+        RETIRE_ON_RESTART.key,
+    ],
+);
+
+/// Reads the section.
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    cluster: &ClusterConfig,
+    sync: &SyncConfig,
+    report: &Report,
+) -> BoundedConfig {
+    let mut section = root.section("bounded");
+    let skew = section.find(&SKEW);
+    if let Some(found) = skew.as_ref().filter(|found| found.value > sync.max_clock_skew) {
+        let problem = format!(
+            "`{}` exceeds `sync.max_clock_skew` ({}), beyond which counter updates are rejected",
+            text(found.value),
+            text(sync.max_clock_skew)
+        );
+        report.wrong(&found.at, problem, "lower it, or raise `sync.max_clock_skew`");
+    }
+    let wait = section.read(&WAIT);
+    let min_roster = section.find(&MIN_ROSTER);
+    let bounded = BoundedConfig {
+        skew: skew.map_or(SKEW_UNLESS_LESS.min(sync.max_clock_skew), |found| found.value),
+        wait: wait.unwrap_or(WAIT_BASE),
+        wait_follows_round_trip: wait.is_none(),
+        min_roster_by_dns: min_roster.is_none() && !cluster.dns.is_empty(),
+        min_roster: min_roster.map_or_else(|| majority(cluster), |found| found.value),
+        forget_after: section.read(&FORGET_AFTER),
+        strict_start: section.read(&STRICT_START),
+        when_without_share: section.read(&WHEN_WITHOUT_SHARE),
+        allow_long_windows: section.read(&ALLOW_LONG_WINDOWS),
+        retire_on_restart: section.read(&RETIRE_ON_RESTART),
+    };
+    section.finish();
+    bounded
+}
+
+/// A majority of this node and its seeds, among which it may be itself.
+fn majority(cluster: &ClusterConfig) -> u32 {
+    let own = cluster.advertise.unwrap_or(cluster.gossip).to_string();
+    let others = cluster.seeds.iter().filter(|seed| **seed != own).count();
+    let members = u32::try_from(others + 1).unwrap_or(u32::MAX);
+    members / 2 + 1
+}
+
+/// What a node without a share may do, of rules as well.
+pub(crate) const WITHOUT_SHARE_WORDS: &[&str] = &["deny", "gossip", "local"];
+
+/// Reads what a node without a share does.
+pub(crate) fn without_share(text: &str) -> Result<WithoutShare, Wrong> {
+    let known = [WithoutShare::Deny, WithoutShare::Gossip, WithoutShare::Local];
+    let known = known.into_iter().find(|known| known.to_string() == text);
+    known.map_or_else(
+        || {
+            wrong(
+                format!(
+                    "invalid value `{}`: expected `deny`, `gossip` or `local`",
+                    shown(text)
+                ),
+                did_you_mean(text, WITHOUT_SHARE_WORDS.iter().copied()),
+            )
+        },
+        Ok,
+    )
+}

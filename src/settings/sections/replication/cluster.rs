@@ -1,0 +1,291 @@
+//! The section `cluster`: membership and the gossip transport.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::Redacted;
+use crate::diagnostics::error::{Origin, Report};
+use crate::load::resolve::Surroundings;
+use crate::operations::json::text;
+use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, REACHABLE, SECRET, SEED, SERVICE};
+use crate::schema::section_reader::{Found, Section};
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
+use crate::sections::syntax::{cluster_id, path, reachable, secret_text, seed, service};
+use crate::text::scalars::{secret, socket_addr};
+
+/// Membership and the gossip transport.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClusterConfig {
+    /// Only nodes with the same id talk to each other; 1 to 64 bytes.
+    pub id: String,
+    /// The one UDP socket of membership and replication.
+    pub gossip: SocketAddr,
+    /// The address that peers reach us at, when it differs from `gossip`.
+    pub advertise: Option<SocketAddr>,
+    /// `host:port` of nodes to join through; any one that answers is enough.
+    pub seeds: Vec<String>,
+    /// `name:port` behind which DNS lists nodes, such as a headless Service of Kubernetes.
+    pub dns: Vec<String>,
+    /// File with the gossip keyring; without it gossip is open.
+    pub key_file: Option<PathBuf>,
+    /// The keyring itself (from `WEIR_GOSSIP_KEY`), same format as the file.
+    pub key: Option<String>,
+    /// Allows an open gossip socket on a non-loopback address.
+    pub insecure_gossip: bool,
+    /// Secret that client identities are hashed with; the same on all nodes.
+    pub identity_secret: Option<String>,
+    /// How often membership gossips.
+    pub gossip_interval: Duration,
+    /// How long a start waits for a peer before it counts alone.
+    pub join_grace: Duration,
+}
+
+impl fmt::Debug for ClusterConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterConfig")
+            .field("id", &self.id)
+            .field("gossip", &self.gossip)
+            .field("advertise", &self.advertise)
+            .field("seeds", &self.seeds)
+            .field("dns", &self.dns)
+            .field("key_file", &self.key_file)
+            .field("key", &Redacted(self.key.is_some()))
+            .field("insecure_gossip", &self.insecure_gossip)
+            .field("identity_secret", &Redacted(self.identity_secret.is_some()))
+            .field("gossip_interval", &self.gossip_interval)
+            .field("join_grace", &self.join_grace)
+            .finish()
+    }
+}
+
+static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
+    .means("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
+    // One product, one cluster, until a second one shares the network.
+    .or("weir")
+    .flag("--cluster-id", "ID")
+    .help("Cluster ID, 1 to 64 bytes; nodes with a different ID are rejected")
+    .value(|config| json!(config.cluster.id))
+    .read_by(cluster_id);
+
+static GOSSIP: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
+    .means(
+        "UDP address for membership and counters. Requires a gossip key or `insecure_gossip` unless \
+         loopback.",
+    )
+    // 7946 is where gossip is looked for (Serf, memberlist); loopback, since open gossip believes anyone.
+    .or("127.0.0.1:7946")
+    .flag("--gossip", "ADDR:PORT")
+    .help("UDP address for gossip; requires a gossip key unless it is a loopback address")
+    .value(|config| json!(config.cluster.gossip))
+    .read_by(socket_addr);
+
+static ADVERTISE: Setting<SocketAddr> = key("advertise", Text(&REACHABLE))
+    .means(
+        "Gossip address announced to peers. Required if `gossip` is `0.0.0.0` or `[::]` without `POD_IP`, \
+         `seeds` or `dns`.",
+    )
+    .or_else("`gossip`; for a wildcard address, `POD_IP` or the interface that routes to peers")
+    .flag("--advertise", "ADDR:PORT")
+    .help(
+        "Gossip address announced to peers [default: --gossip; for a wildcard address, POD_IP or the \
+         address of the interface that routes to peers]",
+    )
+    .value(|config| json!(config.cluster.advertise))
+    .read_by(reachable);
+
+static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
+    .means(
+        "Static peer discovery; one reachable seed is enough. List all nodes on every node, so that each \
+         can rejoin after a restart.",
+    )
+    .flag("--seed", "HOST:PORT")
+    .help(
+        "Gossip address of a node to join; repeatable. One reachable seed is enough, but list all nodes \
+         on every node (its own address is allowed)",
+    )
+    .value(|config| json!(config.cluster.seeds))
+    .read_by(seed);
+
+static DNS: Setting<String> = key("dns", List(&Text(&SERVICE)))
+    .means(
+        "DNS names for [peer discovery](operations.md#peer-discovery), such as a headless Service; \
+         combinable with `seeds`. Uses SRV records, otherwise A and AAAA with `PORT`.",
+    )
+    .flag("--dns", "NAME:PORT")
+    .help(
+        "DNS name for peer discovery, such as a Kubernetes headless Service; repeatable. Ports in SRV \
+         records override PORT",
+    )
+    .value(|config| json!(config.cluster.dns))
+    .read_by(service);
+
+static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE))
+    .means("Gossip encryption keys from `weir keygen`. Without keys, gossip is unencrypted.")
+    .flag("--gossip-key-file", "FILE")
+    .help(
+        "File with gossip encryption keys from `weir keygen`; alternatively, put the keys in \
+         WEIR_GOSSIP_KEY [default: none, gossip is unencrypted]",
+    )
+    .value(|config| json!(config.cluster.key_file))
+    .read_by(path);
+
+static KEY: Setting<String> = key("key", Text(&SECRET))
+    .means("Gossip keys, in the key file format.")
+    .variable("WEIR_GOSSIP_KEY")
+    .not_in_file()
+    .value(|config| json!(config.cluster.key))
+    .read_by(secret_text);
+
+static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
+    .means("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can change limits and counters.")
+    .or("false")
+    .flag("--insecure-gossip", "BOOL")
+    .help("Allow unencrypted gossip on a non-loopback address")
+    .value(|config| json!(config.cluster.insecure_gossip))
+    .typed();
+
+static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
+    .means(
+        "Long random secret for hashing client identities; independent of gossip key rotation. Without \
+         it, anyone who knows `cluster.id` can compute the hashes.",
+    )
+    .variable("WEIR_IDENTITY_SECRET")
+    .value(|config| json!(config.cluster.identity_secret))
+    .read_by(secret);
+
+static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
+    .means("Membership gossip interval. Does not affect counters.")
+    // A fifth of the time in which a human notices; three nodes then spend well under 1 % of a core on membership.
+    .or("100ms")
+    .flag("--gossip-interval", "DURATION")
+    .help("Interval between membership gossip rounds")
+    .value(|config| text(config.cluster.gossip_interval).into())
+    .typed();
+
+static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
+    .means(
+        "Startup wait for a peer before counting alone; quadrupled while DNS does not list this node. \
+         Without seeds, or if DNS twice lists only this node, only bounded rules wait.",
+    )
+    // Thirty rounds of gossip: enough for pods that start together, short enough for a first node.
+    .or("3s")
+    .flag("--join-grace", "DURATION")
+    .help("Time to wait for a peer at startup before counting alone")
+    .value(|config| text(config.cluster.join_grace).into())
+    .typed();
+
+pub(crate) static CLUSTER: Settings = section(
+    "cluster",
+    &[
+        ID.key,
+        GOSSIP.key,
+        ADVERTISE.key,
+        SEEDS.key,
+        DNS.key,
+        KEY_FILE.key,
+        KEY.key,
+        INSECURE_GOSSIP.key,
+        IDENTITY_SECRET.key,
+        GOSSIP_INTERVAL.key,
+        JOIN_GRACE.key,
+    ],
+);
+
+/// Reads the section.
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    surroundings: &Surroundings,
+    report: &Report,
+) -> ClusterConfig {
+    let mut section = root.section("cluster");
+    let id = section.read(&ID);
+    let gossip = section.find(&GOSSIP);
+    let advertise = section.find(&ADVERTISE);
+    let seeds = section.list(&SEEDS);
+    let dns = section.list(&DNS);
+    let key_file = section.find(&KEY_FILE);
+    let key = section.find(&KEY);
+    let insecure_gossip = section.read(&INSECURE_GOSSIP);
+    let identity_secret = section.find(&IDENTITY_SECRET);
+    let gossip_interval = section.read(&GOSSIP_INTERVAL);
+    let join_grace = section.read(&JOIN_GRACE);
+    if let Some(key) = &key {
+        check_key(key, key_file.as_ref(), report);
+    }
+    if let Some(gossip) = &gossip
+        && !gossip.value.ip().is_loopback()
+        && key.is_none()
+        && key_file.is_none()
+        && !insecure_gossip
+    {
+        report.wrong(
+            &gossip.at,
+            format!(
+                "gossip listens on non-loopback address `{}` without a gossip key",
+                gossip.value
+            ),
+            "set `cluster.key_file` to a file created by `weir keygen`, or `insecure_gossip: true` on a \
+             trusted network",
+        );
+    }
+    let address = gossip
+        .as_ref()
+        .map_or_else(|| GOSSIP.default(), |found| found.value);
+    let pod = surroundings.pod_ip.map(|ip| SocketAddr::new(ip, address.port()));
+    let advertise = advertise.map(|found| found.value);
+    let advertise = advertise.or(pod.filter(|_| address.ip().is_unspecified()));
+    if let (Some(gossip), None) = (&gossip, advertise)
+        && address.ip().is_unspecified()
+        // Else the interface that leads to the peers has the address.
+        && seeds.is_empty()
+        && dns.is_empty()
+    {
+        report.wrong(
+            &gossip.at,
+            format!("peers cannot reach this node at `{address}`"),
+            "set `cluster.advertise` (--advertise) or POD_IP to an address that they can reach",
+        );
+    }
+    let takes_ipv6 = advertise.is_none_or(|peers| peers.is_ipv4() || address.is_ipv6());
+    if let Some(gossip) = gossip.as_ref().filter(|_| !takes_ipv6) {
+        let problem = format!("`{address}` does not accept IPv6, but this node advertises an IPv6 address");
+        report.wrong(
+            &gossip.at,
+            problem,
+            format!("listen on `[::]:{}`, which accepts IPv4 and IPv6", address.port()),
+        );
+    }
+    section.finish();
+    ClusterConfig {
+        id,
+        gossip: address,
+        advertise,
+        seeds,
+        dns,
+        key_file: key_file.map(|found| found.value),
+        key: key.map(|found| found.value),
+        insecure_gossip,
+        identity_secret: identity_secret.map(|found| found.value),
+        gossip_interval,
+        join_grace,
+    }
+}
+
+fn check_key(key: &Found<String>, key_file: Option<&Found<PathBuf>>, report: &Report) {
+    if matches!(key.at.origin, Origin::File { .. }) {
+        report.wrong(
+            &key.at,
+            "gossip keys are not allowed in the configuration file",
+            "use `cluster.key_file` or WEIR_GOSSIP_KEY",
+        );
+    }
+    if let Some(file) = key_file {
+        let problem = format!("gossip keys are set both here and in {}", file.at.origin);
+        report.wrong(&key.at, problem, "remove one of them");
+    }
+}

@@ -1,0 +1,6 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(crate) mod bounded;
+pub(crate) mod sync;
+pub(crate) mod cluster;
+

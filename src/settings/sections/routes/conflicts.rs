@@ -1,0 +1,170 @@
+//! Routes that leave nothing to others, and bounds on what all of them cost.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::maxima;
+use crate::diagnostics::error::{At, Report};
+use crate::model::routes::pattern::Pattern;
+use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
+use crate::schema::forms::REDACTED;
+use super::reader::check_count;
+
+/// Two routes with a match that is the same for the same host and listener: the second would never be reached. `at` is
+/// the place of all routes, `at_of` that of one.
+pub(crate) fn report_ambiguous<'n>(
+    routes: &[RouteConfig],
+    at: &At,
+    at_of: impl Fn(&str) -> Option<&'n At>,
+    report: &Report,
+) {
+    let pairs_of = |route: &RouteConfig| route.hosts.len().max(1) * route.matches.len();
+    let pairs: usize = routes.iter().map(pairs_of).sum();
+    check_count(
+        report,
+        at,
+        pairs,
+        maxima::HOST_MATCHES,
+        "host and match combinations",
+    );
+    let places = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
+    let places = places.sum();
+    check_count(
+        report,
+        at,
+        places,
+        maxima::LISTENER_MATCHES,
+        "listener, host and match combinations",
+    );
+    let patterns = routes.iter().flat_map(patterns);
+    let patterns: HashMap<_, _> = patterns.map(|one| (one.as_str(), one.is_large())).collect();
+    check_count(
+        report,
+        at,
+        patterns.len(),
+        maxima::PATTERNS,
+        "regular expressions",
+    );
+    let large = patterns.values().filter(|is_large| **is_large).count();
+    check_count(
+        report,
+        at,
+        large,
+        maxima::LARGE_PATTERNS,
+        "large regular expressions",
+    );
+    if pairs > maxima::HOST_MATCHES || places > maxima::LISTENER_MATCHES {
+        return;
+    }
+    let mut seen: HashMap<_, Holders<'_>> = HashMap::new();
+    for route in routes {
+        let any = ["any host".to_owned()];
+        let hosts: Vec<String> = route.hosts.iter().map(|host| format!("`{host}`")).collect();
+        for host in if hosts.is_empty() { &any[..] } else { &hosts } {
+            for one in &route.matches {
+                let match_key = described(one, |text| format!("{text:?}"));
+                let holders = seen.entry((host.clone(), match_key)).or_default();
+                let Some(first) = holders.note(route) else {
+                    continue;
+                };
+                let Some(at) = at_of(&route.name) else { continue };
+                let described = described(one, |_| REDACTED.to_owned());
+                let problem = if first == route.name {
+                    format!("duplicate match for {host} and {described}")
+                } else {
+                    format!("same match as route `{first}`: {host} and {described}")
+                };
+                report.wrong(at, problem, "remove one of them");
+            }
+        }
+    }
+}
+
+/// The routes that have one match for one host.
+#[derive(Default)]
+struct Holders<'r> {
+    /// The one that has it on every listener.
+    everywhere: Option<&'r str>,
+    /// Those that have it on single ones, by the names of these.
+    named: BTreeMap<&'r str, &'r str>,
+}
+
+impl<'r> Holders<'r> {
+    /// Notes `route`. Returns another, or the same, that had the match on a listener of its own.
+    fn note(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
+        if route.listeners.is_empty() {
+            let known = self.everywhere.replace(&route.name);
+            return known.or_else(|| self.named.values().next().copied());
+        }
+        let listeners = route.listeners.iter();
+        let known = listeners.filter_map(|listener| self.named.insert(listener, &route.name));
+        // All are noted, whatever is known of the first.
+        known.fold(self.everywhere, |first, known| first.or(Some(known)))
+    }
+}
+
+/// The regular expressions that `route` matches or rewrites by.
+fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
+    let mut patterns = Vec::new();
+    for one in &route.matches {
+        if let PathMatch::Regex(pattern) = &one.path {
+            patterns.push(pattern);
+        }
+        let headers = one.headers.iter().map(|header| &header.value);
+        for value in headers.chain(one.query.iter().map(|parameter| &parameter.value)) {
+            if let ValueMatch::Regex(pattern) = value {
+                patterns.push(pattern);
+            }
+        }
+    }
+    let path = match &route.action {
+        RouteAction::Redirect(redirect) => redirect.path.as_ref(),
+        // Where there are several, they share it.
+        action => action.forwards().find_map(|forward| forward.path.as_ref()),
+    };
+    if let Some(PathChange::Regex(pattern, ..)) = path {
+        patterns.push(pattern);
+    }
+    patterns
+}
+
+/// A match in words, of which `value` gives those for what fields and parameters are compared with. Where these tell all
+/// values apart, they are the same for two matches exactly when these take the same requests by the same conditions.
+fn described(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
+    let path = match &one.path {
+        PathMatch::Exact(path) => format!("the path `{path}`"),
+        PathMatch::Prefix(path) => format!("`{path}`"),
+        PathMatch::Start(path) => format!("`{path}…`"),
+        PathMatch::Regex(pattern) => format!("the pattern `{}`", pattern.as_str()),
+    };
+    let mut methods: Vec<_> = one.methods.iter().map(|method| method.as_str()).collect();
+    methods.sort_unstable();
+    methods.dedup();
+    let value = |condition: &ValueMatch| match condition {
+        ValueMatch::Present => String::new(),
+        ValueMatch::Exact(text) => format!("={}", value(text)),
+        ValueMatch::Regex(pattern) => format!("~{}", value(pattern.as_str())),
+    };
+    let headers = one
+        .headers
+        .iter()
+        .map(|header| format!("{}{}", header.name, value(&header.value)));
+    let query = one
+        .query
+        .iter()
+        .map(|parameter| format!("?{:?}{}", parameter.name, value(&parameter.value)));
+    let scheme = one.scheme.map(|scheme| scheme.as_str().to_owned());
+    let priority = (one.priority > 0).then(|| format!("priority {}", one.priority));
+    let more: Vec<String> = methods
+        .into_iter()
+        .map(str::to_owned)
+        .chain(headers)
+        .chain(query)
+        .chain(scheme)
+        .chain(priority)
+        .collect();
+    if more.is_empty() {
+        path
+    } else {
+        format!("{path} ({})", more.join(", "))
+    }
+}

@@ -1,0 +1,195 @@
+//! Routes as JSON, in the shape of the file.
+
+use http::HeaderValue;
+use serde_json::{Map, Value, json};
+
+use crate::model::routes::changes::Changes;
+use crate::model::routes::route::{FixedResponse, Forward, Mirror, PartAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, ValueMatch};
+use crate::operations::json::text;
+use crate::request::path::EscapedSlashes;
+use crate::schema::values::share;
+use crate::sections::consumers::auth::auth_to_json;
+
+impl RoutingConfig {
+    pub(crate) fn to_json(self) -> Value {
+        let slashes = match self.escaped_slashes {
+            EscapedSlashes::Check => "check",
+            EscapedSlashes::Refuse => "refuse",
+            EscapedSlashes::Pass => "pass",
+        };
+        json!({ "escaped_slashes": slashes })
+    }
+}
+
+impl RouteConfig {
+    pub(crate) fn to_json(&self) -> Value {
+        let mut json = json!({
+            "name": self.name,
+            "hosts": self.hosts.iter().map(ToString::to_string).collect::<Value>(),
+            "listeners": Some(&self.listeners).filter(|names| !names.is_empty()),
+            "matches": self.matches.iter().map(route_match).collect::<Value>(),
+            "auth": self.auth.as_ref().map(auth_to_json),
+            "response_headers": changes(&self.response_headers.headers, shown),
+        });
+        json["response_headers"]["always"] = self.response_headers.always.into();
+        self.terms.add_to(&mut json);
+        match &self.action {
+            RouteAction::Forward(forward) if forward.own_headers.is_empty() => {
+                json["upstream"] = forward.upstream.as_str().into();
+            }
+            RouteAction::Forward(forward) => json["upstreams"] = json!([forward_part(1, forward)]),
+            RouteAction::Split(parts) => json["upstreams"] = parts.iter().map(part).collect(),
+            RouteAction::Redirect(to) => json["redirect"] = redirect(to),
+            RouteAction::Respond(response) => json["respond"] = respond(response),
+        }
+        // What several have of it, they have in common.
+        if let Some(forward) = self.action.forwards().next() {
+            add_forward(&mut json, forward);
+        }
+        json
+    }
+}
+
+fn route_match(one: &RouteMatch) -> Value {
+    let headers = one
+        .headers
+        .iter()
+        .map(|header| (header.name.as_str(), &header.value));
+    let query = one
+        .query
+        .iter()
+        .map(|parameter| (parameter.name.as_str(), &parameter.value));
+    let mut json = json!({
+        "methods": one.methods.iter().map(|method| method.as_str()).collect::<Value>(),
+        "headers": conditions(headers),
+        "query": conditions(query),
+        "scheme": one.scheme.map(|scheme| scheme.as_str()),
+        "priority": one.priority,
+    });
+    match &one.path {
+        PathMatch::Exact(path) => json["path"] = path.as_str().into(),
+        PathMatch::Prefix(path) => json["path_prefix"] = path.as_str().into(),
+        PathMatch::Start(path) => json["path_starts_with"] = path.as_str().into(),
+        PathMatch::Regex(pattern) => json["path_regex"] = pattern.as_str().into(),
+    }
+    json
+}
+
+fn conditions<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch)>) -> Value {
+    let value = |value: &ValueMatch| match value {
+        ValueMatch::Present => json!({ "present": true }),
+        ValueMatch::Exact(text) => text.as_str().into(),
+        ValueMatch::Regex(pattern) => json!({ "regex": pattern.as_str() }),
+    };
+    conditions
+        .map(|(name, condition)| (name.to_owned(), value(condition)))
+        .collect::<Map<_, _>>()
+        .into()
+}
+
+fn part(part: &RoutePart) -> Value {
+    match &part.action {
+        PartAction::Forward(forward) => forward_part(part.weight, forward),
+        PartAction::Refuse(status) => json!({ "weight": part.weight, "status": status.as_u16() }),
+    }
+}
+
+fn forward_part(weight: u32, forward: &Forward) -> Value {
+    let headers = &forward.own_headers;
+    json!({
+        "name": forward.upstream,
+        "weight": weight,
+        "request_headers": (!headers.is_empty()).then(|| changes(headers, shown)),
+    })
+}
+
+/// Adds how requests go upstream, but for the name of the upstream.
+fn add_forward(json: &mut Value, forward: &Forward) {
+    json["request_headers"] = changes(&forward.headers, shown);
+    json["request_query"] = changes(&forward.query, |value| value.as_str().into());
+    json["response_timeout"] = forward.response_timeout.map(text).into();
+    json["total_timeout"] = forward.total_timeout.map(text).into();
+    let mirror =
+        |mirror: &Mirror| json!({ "upstream": mirror.upstream, "share": share(mirror.share_permille) });
+    json["mirror"] = forward.mirrors.iter().map(mirror).collect();
+    json["forwarded_prefix"] = forward.forwarded_prefix.then_some(true).into();
+    let mut rewrite = Map::new();
+    add_path_change(&mut rewrite, forward.path.as_ref());
+    match &forward.host {
+        UpstreamHost::Preserved => {}
+        UpstreamHost::Target => json["preserve_host"] = false.into(),
+        UpstreamHost::Fixed(host) => {
+            rewrite.insert("host".to_owned(), shown(host));
+        }
+    }
+    if !rewrite.is_empty() {
+        json["rewrite"] = rewrite.into();
+    }
+}
+
+fn add_path_change(json: &mut Map<String, Value>, change: Option<&PathChange>) {
+    let mut put = |key: &str, text: &str| json.insert(key.to_owned(), text.into());
+    match change {
+        None => {}
+        Some(PathChange::Prefix(prefix)) => {
+            put("prefix", if prefix.is_empty() { "/" } else { prefix });
+        }
+        Some(PathChange::Full(path)) => {
+            put("path", path);
+        }
+        Some(PathChange::Regex(pattern, replacement)) => {
+            put("regex", pattern.as_str());
+            put("replacement", replacement.as_str());
+        }
+    }
+}
+
+fn redirect(redirect: &Redirect) -> Value {
+    let mut json = Map::new();
+    json.insert("status".to_owned(), redirect.status.as_u16().into());
+    json.insert(
+        "scheme".to_owned(),
+        redirect.scheme.map(|scheme| scheme.as_str()).into(),
+    );
+    json.insert("host".to_owned(), redirect.host.as_deref().into());
+    json.insert("port".to_owned(), redirect.port.into());
+    add_path_change(&mut json, redirect.path.as_ref());
+    json.into()
+}
+
+fn respond(response: &FixedResponse) -> Value {
+    json!({
+        "status": response.status.as_u16(),
+        "body": response.body,
+        "content_type": shown(&response.content_type),
+    })
+}
+
+fn changes<N: AsRef<str>, V>(changes: &Changes<N, V>, shown: impl Fn(&V) -> Value) -> Value {
+    let single = |valued: &[(N, V)]| {
+        let pair = |(name, value): &(N, V)| (changes.spelling(name).to_owned(), shown(value));
+        Value::Object(valued.iter().map(pair).collect())
+    };
+    let mut add = Map::new();
+    for (name, value) in &changes.add {
+        let lines = add.entry(changes.spelling(name)).or_insert_with(|| json!([]));
+        lines
+            .as_array_mut()
+            .into_iter()
+            .for_each(|lines| lines.push(shown(value)));
+    }
+    let renamed = |(name, new): &(N, N)| (name.as_ref().to_owned(), Value::from(new.as_ref()));
+    json!({
+        "remove": changes.remove.iter().map(AsRef::as_ref).collect::<Value>(),
+        "rename": Value::Object(changes.rename.iter().map(renamed).collect()),
+        "replace": single(&changes.replace),
+        "default": single(&changes.default),
+        "set": single(&changes.set),
+        "add": add,
+    })
+}
+
+/// Configured values are visible ASCII.
+fn shown(value: &HeaderValue) -> Value {
+    value.to_str().unwrap_or_default().into()
+}

@@ -1,0 +1,125 @@
+//! The key `llm`: a route that reads the requests of an LLM API.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::Report;
+use crate::model::routes::route::{Forward, PartAction, RouteAction, RoutePart};
+use crate::schema::section_reader::{Found, Section};
+use crate::text::scalars::{Wrong, plain_name, shown, word, wrong};
+use super::settings::INCLUDE_USAGE;
+
+/// Patterns are compared one after the other.
+const MODELS_MAX: usize = 1000;
+
+/// The `llm` settings of a route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LlmConfig {
+    /// Whether Weir asks for the usage of chat streams.
+    pub include_usage: bool,
+    /// The upstream of each allowed name or pattern. Empty if all models are allowed.
+    pub models: BTreeMap<String, String>,
+}
+
+impl LlmConfig {
+    /// Reads the key from the section of a `route`, and adds its upstreams to those that must exist.
+    pub(crate) fn read(
+        route: &mut Section<'_>,
+        upstreams: &mut Vec<Found<String>>,
+        report: &Report,
+    ) -> Option<Self> {
+        let mut section = match route.is_section("llm") {
+            true => route.section("llm"),
+            false => route
+                .value("llm", is_on)?
+                .value
+                .then(|| route.section_of_none("llm"))?,
+        };
+        section.reject_empty("models", "add a model, or remove the key to allow all models");
+        let mut listed = section.section("models");
+        let patterns = listed.keys();
+        super::reader::check_count(report, &listed.at, patterns.len(), MODELS_MAX, "models");
+        if !patterns.is_empty() && (route.has("redirect") || route.has("respond")) {
+            report.wrong(
+                &listed.at,
+                "only valid on routes that forward to an upstream",
+                "remove it",
+            );
+        }
+        let mut models = BTreeMap::new();
+        for pattern in patterns {
+            if let Err(Wrong { problem, remedy }) = model_pattern(pattern) {
+                report.wrong(&listed.at_of(pattern), problem, remedy);
+            }
+            let upstream = listed.value(pattern, plain_name);
+            models.extend(
+                upstream
+                    .as_ref()
+                    .map(|found| (pattern.to_owned(), found.value.clone())),
+            );
+            upstreams.extend(upstream);
+        }
+        listed.finish();
+        let include_usage = section.read(&INCLUDE_USAGE);
+        section.finish();
+        Some(Self {
+            include_usage,
+            models,
+        })
+    }
+
+    /// Adds the upstreams of `models` that `action` lacks. Their weight is zero, so only a model selects them.
+    pub(crate) fn complete(&self, action: Option<RouteAction>, forward: &Forward) -> Option<RouteAction> {
+        let mut missing: BTreeSet<_> = self.models.values().collect();
+        for known in action.iter().flat_map(RouteAction::forwards) {
+            missing.remove(&known.upstream);
+        }
+        let part = |weight, forward| RoutePart {
+            weight,
+            action: PartAction::Forward(forward),
+        };
+        let mut parts = match action {
+            action if missing.is_empty() => return action,
+            Some(RouteAction::Forward(only)) => vec![part(1, only)],
+            Some(RouteAction::Split(parts)) => parts,
+            _ => Vec::new(),
+        };
+        let to = |upstream: &String| Forward {
+            upstream: upstream.clone(),
+            ..forward.clone()
+        };
+        parts.extend(missing.into_iter().map(|upstream| part(0, to(upstream))));
+        Some(RouteAction::Split(parts))
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        let models = Some(&self.models).filter(|models| !models.is_empty());
+        json!({"include_usage": self.include_usage, "models": models})
+    }
+}
+
+/// Validates the name of a model, which can end in `*`.
+pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
+    if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
+        return wrong(
+            format!("invalid model `{}`", shown(text)),
+            "write its name, or the start of its name followed by `*`",
+        );
+    }
+    Ok(())
+}
+
+fn is_on(text: &str) -> Result<bool, Wrong> {
+    match word(text) {
+        "on" => Ok(true),
+        "off" => Ok(false),
+        _ => wrong(
+            format!(
+                "invalid value `{}`: expected `on`, `off` or a mapping",
+                shown(text)
+            ),
+            "",
+        ),
+    }
+}

@@ -1,0 +1,291 @@
+//! From sections of a file to routes.
+
+mod policies;
+mod traffic_split;
+mod action;
+mod changes;
+
+use std::collections::HashSet;
+use std::hash::Hash;
+
+use crate::diagnostics::error::{At, Report};
+use crate::load::layer::{Node, Value};
+use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
+use crate::model::routes::policies::RouteTerms;
+use crate::model::routes::route::{HeaderMatch, PathMatch, QueryMatch, RouteConfig, RouteMatch, RoutingConfig, ValueMatch};
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::consumers::consumer;
+use crate::sections::traffic::Names;
+use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
+use super::settings as keys;
+use super::llm::LlmConfig;
+use super::values::{compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, path_start, pattern, scheme, value_pattern};
+use weir_auth::AuthConfig;
+
+/// Most matches of one route, and most conditions of a match on headers or query: what Gateway API allows.
+const MATCHES_MAX: usize = 64;
+const CONDITIONS_MAX: usize = 16;
+
+/// The ways to match a path, which exclude one another.
+const PATHS: [&str; 4] = ["path", "path_prefix", "path_starts_with", "path_regex"];
+/// The other conditions of a match.
+const CONDITIONS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
+
+/// Reads how requests are compared with routes.
+pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
+    let mut section = root.section("routing");
+    let routing = RoutingConfig {
+        escaped_slashes: section.value_or("escaped_slashes", escaped_slashes, Default::default()),
+    };
+    section.finish();
+    routing
+}
+
+/// What is said of all routes, and holds for each that says nothing of its own.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AllRoutes {
+    pub(crate) auth: Option<AuthConfig>,
+    pub(crate) terms: RouteTerms,
+    pub(crate) request_headers: Option<HeaderChanges>,
+    pub(crate) request_query: Option<QueryChanges>,
+    pub(crate) response_headers: Option<ResponseChanges>,
+}
+
+/// Reads what is said of all routes.
+pub(crate) fn all_routes(
+    root: &mut Section<'_>,
+    names: &mut Names,
+    routing: RoutingConfig,
+    report: &Report,
+) -> AllRoutes {
+    let reader = Reader { routing, report };
+    root.reject_null(&["all_routes"]);
+    let mut section = root.section("all_routes");
+    let all = AllRoutes {
+        auth: consumer::auth(&mut section, names, report).flatten(),
+        terms: reader.terms(&mut section, &RouteTerms::default(), &mut names.upstreams_wanted),
+        request_headers: reader.header_changes(&mut section, "request_headers"),
+        request_query: reader.query_changes(&mut section, "request_query"),
+        response_headers: reader.response_changes(&mut section),
+    };
+    section.finish();
+    all
+}
+
+/// Reads one route, whose name has been read. The upstreams that it names come to `upstreams`.
+pub(crate) fn read(
+    mut section: Section<'_>,
+    name: Option<String>,
+    (routing, all): (RoutingConfig, &AllRoutes),
+    llm: Option<&LlmConfig>,
+    upstreams: &mut Vec<Found<String>>,
+    report: &Report,
+) -> Option<RouteConfig> {
+    let reader = Reader { routing, report };
+    section.reject_null(&["hosts"]);
+    let hosts = section.values("hosts", host_match);
+    let matches = reader.matches(&mut section);
+    let action = reader.action(&mut section, &matches, (all, llm), upstreams);
+    let response_headers = reader.response_changes(&mut section);
+    let response_headers = response_headers.or_else(|| all.response_headers.clone());
+    let terms = RouteTerms {
+        tls_passthrough: section.read(&keys::TLS_PASSTHROUGH),
+        ..reader.terms(&mut section, &all.terms, upstreams)
+    };
+    section.finish();
+    let hosts = hosts.map_or(Vec::new(), |list| list.value);
+    let hosts = hosts.into_iter().map(|found| found.value).collect();
+    name.zip(action).map(|(name, action)| RouteConfig {
+        name,
+        hosts,
+        listeners: Vec::new(),
+        matches,
+        action,
+        auth: None,
+        response_headers: response_headers.unwrap_or_default(),
+        terms,
+    })
+}
+
+/// What the readers of a route's parts share.
+#[derive(Clone, Copy)]
+struct Reader<'r> {
+    routing: RoutingConfig,
+    report: &'r Report,
+}
+
+/// A name that is read from a text.
+trait ReadName: AsRef<str> + Clone + Eq + Hash {}
+
+impl<N: AsRef<str> + Clone + Eq + Hash> ReadName for N {}
+
+/// Reads what turns off for one route what is said of all.
+fn off(text: &str) -> Result<(), Wrong> {
+    match word(text) {
+        "off" => Ok(()),
+        _ => wrong(
+            format!("invalid value `{}`: expected `off` or a mapping", shown(text)),
+            "",
+        ),
+    }
+}
+
+impl Reader<'_> {
+    /// The conditions of the section itself, or those of its `matches`.
+    fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
+        let has_own = PATHS.iter().chain(&CONDITIONS).any(|key| section.has(key));
+        let own = self.route_match(section);
+        let listed = section.sections("matches");
+        if !section.has("matches") {
+            return vec![own];
+        }
+        section.require_elements("matches", "add at least one match, or remove the key");
+        let at = section.at_of("matches");
+        if has_own {
+            let problem = "`matches` cannot be combined with match conditions on the route itself";
+            self.report
+                .wrong(&at, problem, "move the conditions into `matches`");
+        }
+        check_count(self.report, &at, listed.len(), MATCHES_MAX, "matches");
+        for one in section.peek("matches").into_iter().flat_map(Node::elements) {
+            if one.value == Value::Null && !listed.is_empty() {
+                let remedy = "remove it, or use `path_prefix: /` to match all requests";
+                self.report
+                    .wrong(&one.at(at.key.clone()), "has an empty item", remedy);
+            }
+        }
+        let read = |mut section: Section<'_>| {
+            let found = self.route_match(&mut section);
+            section.finish();
+            found
+        };
+        listed.into_iter().take(MATCHES_MAX).map(read).collect()
+    }
+
+    fn route_match(self, section: &mut Section<'_>) -> RouteMatch {
+        section.reject_null(&["methods", "headers", "query"]);
+        let slashes = self.routing.escaped_slashes;
+        let exact = section.value("path", exact_path(slashes));
+        let prefix = section.value("path_prefix", path_prefix(slashes));
+        let start = section.value("path_starts_with", path_start(slashes));
+        let regex = section.value("path_regex", pattern);
+        self.at_most_one(section, &PATHS, "a match");
+        let methods = section.values("methods", method);
+        let methods = methods.map_or(Vec::new(), |list| list.value);
+        let exact = exact.map(|found| PathMatch::Exact(found.value));
+        let prefix = prefix.map(|found| PathMatch::Prefix(found.value));
+        let start = start.map(|found| PathMatch::Start(found.value));
+        let regex = regex.map(|found| PathMatch::Regex(found.value));
+        RouteMatch {
+            path: exact.or(prefix).or(start).or(regex).unwrap_or_default(),
+            methods: methods.into_iter().map(|found| found.value).collect(),
+            headers: self
+                .conditions(section, "headers", matched_header)
+                .into_iter()
+                .map(|(name, value)| HeaderMatch { name, value })
+                .collect(),
+            query: self
+                .conditions(section, "query", compared_text)
+                .into_iter()
+                .map(|(name, value)| QueryMatch { name, value })
+                .collect(),
+            scheme: section.value("scheme", scheme).map(|found| found.value),
+            priority: section.read(&keys::PRIORITY),
+        }
+    }
+
+    /// The conditions under `key` by name, in the order of the names.
+    fn conditions<N: AsRef<str>>(
+        self,
+        section: &mut Section<'_>,
+        key: &'static str,
+        read_name: impl Fn(&str) -> Result<N, Wrong>,
+    ) -> Vec<(N, ValueMatch)> {
+        let mut fields = section.section(key);
+        let mut conditions = Vec::new();
+        for (name, key) in self.names(&mut fields, &read_name) {
+            let value = self.value_match(&mut fields, key);
+            conditions.extend(value.map(|value| (name, value)));
+        }
+        check_count(
+            self.report,
+            &fields.at,
+            conditions.len(),
+            CONDITIONS_MAX,
+            "conditions",
+        );
+        fields.finish();
+        conditions.sort_by(|(a, _), (b, _)| a.as_ref().cmp(b.as_ref()));
+        conditions
+    }
+
+    /// The names that are the keys of a section, each with its key; what is no name or is one twice is reported.
+    fn names<'a, N: AsRef<str>>(
+        self,
+        fields: &mut Section<'a>,
+        read: impl Fn(&str) -> Result<N, Wrong>,
+    ) -> Vec<(N, &'a str)> {
+        let mut names: Vec<(N, &'a str)> = Vec::new();
+        let mut seen = HashSet::new();
+        for key in fields.keys() {
+            match read(key) {
+                Ok(name) if seen.insert(name.as_ref().to_owned()) => names.push((name, key)),
+                Ok(_) => self
+                    .report
+                    .wrong(&fields.at_of(key), "duplicate key", "remove one of them"),
+                Err(Wrong { problem, remedy }) => self.report.wrong(&fields.at_of(key), problem, remedy),
+            }
+            fields.expect_key(key);
+        }
+        names
+    }
+
+    /// A text to be equal to, or a section that says what else to compare with.
+    fn value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
+        if !fields.is_section(key) {
+            let text = fields.value(key, compared_text)?;
+            return Some(ValueMatch::Exact(text.value));
+        }
+        let present = |text: &str| match boolean(text)? {
+            true => Ok(()),
+            false => wrong("`present: false` is not supported", "use `present: true`"),
+        };
+        let mut section = fields.section(key);
+        let exact = section.value("exact", compared_text);
+        let regex = section.value("regex", value_pattern);
+        let present = section.value("present", present);
+        let kinds = ["exact", "regex", "present"];
+        self.at_most_one(&section, &kinds, "a condition");
+        if !kinds.iter().any(|kind| section.has(kind)) {
+            self.report.wrong(
+                &section.at,
+                "empty match condition",
+                "set a value, `present: true` or `regex: …`",
+            );
+        }
+        section.finish();
+        let exact = exact.map(|found| ValueMatch::Exact(found.value));
+        let regex = regex.map(|found| ValueMatch::Regex(found.value));
+        exact.or(regex).or(present.map(|_| ValueMatch::Present))
+    }
+
+    fn at_most_one(self, section: &Section<'_>, keys: &[&str], whole: &str) {
+        let mut written = keys.iter().filter(|key| section.has(key));
+        if let (Some(first), Some(second)) = (written.next(), written.next()) {
+            let problem = format!("{whole} cannot have both `{first}` and `{second}`");
+            self.report
+                .wrong(&section.at_of(second), problem, "remove one of them");
+        }
+    }
+}
+
+/// Reports more of `what` than there may be.
+pub(crate) fn check_count(report: &Report, at: &At, count: usize, most: usize, what: &str) {
+    if count > most {
+        report.wrong(
+            at,
+            format!("too many {what} ({count})"),
+            format!("the maximum is {most}"),
+        );
+    }
+}

@@ -1,0 +1,231 @@
+//! From sections of a file to what routes demand of requests.
+
+use http::{HeaderName, Method, StatusCode};
+
+use crate::diagnostics::error::did_you_mean;
+use crate::model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
+use crate::model::routes::user_agents::{AgentPattern, UserAgents};
+use crate::schema::section_reader::{Element, Found, Section};
+use crate::sections::routes::policy_settings as keys;
+use crate::sections::routes::basic_auth::BasicAuth;
+use crate::sections::routes::external_auth::ExternalAuth;
+use crate::sections::routes::session_cookie::SessionCookie;
+use crate::sections::routes::values::{changed_header, error_status, header_name, method, one_line, origin, pattern};
+use crate::sections::syntax::network;
+use crate::text::scalars::{Wrong, shown, wrong};
+use super::{Reader, off};
+
+/// What a page may do unless its route says otherwise: every method that Weir forwards.
+const METHODS: [Method; 7] = [
+    Method::GET,
+    Method::HEAD,
+    Method::PUT,
+    Method::PATCH,
+    Method::POST,
+    Method::DELETE,
+    Method::OPTIONS,
+];
+
+impl Reader<'_> {
+    /// What `section` says; what it does not say is as in `otherwise`.
+    pub(super) fn terms(
+        self,
+        section: &mut Section<'_>,
+        otherwise: &RouteTerms,
+        upstreams: &mut Vec<Found<String>>,
+    ) -> RouteTerms {
+        let external_auth = self.unless_off(section, "external_auth", |_, section| {
+            ExternalAuth::read(section, upstreams)
+        });
+        let basic_auth = self.unless_off(section, "basic_auth", |_, section| BasicAuth::read(section));
+        let cookie = self.unless_off(section, "session_cookie", |_, section| {
+            SessionCookie::read(section)
+        });
+        let cors = self.unless_off(section, "cors", Self::cors);
+        let restriction = self.unless_off(section, "ip_restriction", |reader, section| {
+            reader.ip_restriction(section, otherwise.ip_restriction.as_ref())
+        });
+        let correlation_id = self.unless_off(section, "correlation_id", Self::correlation_id);
+        let user_agents = self.unless_off(section, "user_agents", Self::user_agents);
+        let bytes_max = section.find(&keys::BODY_BYTES_MAX);
+        RouteTerms {
+            cors: cors.unwrap_or_else(|| otherwise.cors.clone()),
+            ip_restriction: restriction.unwrap_or_else(|| otherwise.ip_restriction.clone()),
+            user_agents: user_agents.unwrap_or_else(|| otherwise.user_agents.clone()),
+            body_bytes_max: bytes_max.map_or(otherwise.body_bytes_max, |found| found.value),
+            correlation_id: correlation_id.unwrap_or_else(|| otherwise.correlation_id.clone()),
+            external_auth: external_auth.unwrap_or_else(|| otherwise.external_auth.clone()),
+            basic_auth: basic_auth.unwrap_or_else(|| otherwise.basic_auth.clone()),
+            session_cookie: cookie.unwrap_or_else(|| otherwise.session_cookie.clone()),
+            tls_passthrough: false,
+        }
+    }
+
+    /// What `read` finds under `key`; `Some(None)` where it is `off`, `None` where nothing is said.
+    fn unless_off<T>(
+        self,
+        section: &mut Section<'_>,
+        key: &'static str,
+        read: impl FnOnce(Self, &mut Section<'_>) -> Option<T>,
+    ) -> Option<Option<T>> {
+        if !section.is_section(key) {
+            return section.value(key, off).map(|_| None);
+        }
+        let mut inner = section.section(key);
+        let found = read(self, &mut inner);
+        inner.finish();
+        Some(found)
+    }
+
+    fn cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
+        let origins = self.origins(section);
+        let methods = section.values("methods", method).map(values);
+        let headers = section.values("headers", header_name).map(values);
+        let exposed = section.values("exposed_headers", header_name).map(values);
+        let credentials = section.find(&keys::CREDENTIALS);
+        if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
+            && origins == Origins::Any
+        {
+            let problem = "CORS credentials cannot be allowed for all origins";
+            let remedy = "list the allowed `origins`, or remove `credentials`";
+            self.report.wrong(&credentials.at, problem, remedy);
+        }
+        Some(CorsConfig {
+            origins,
+            methods: methods.unwrap_or_else(|| METHODS.to_vec()),
+            headers,
+            exposed_headers: exposed.unwrap_or_default(),
+            credentials: credentials.is_some_and(|found| found.value),
+            max_age: section.find(&keys::MAX_AGE).map(|found| found.value),
+            private_network: section.read(&keys::PRIVATE_NETWORK),
+            preflight_continue: section.read(&keys::PREFLIGHT_CONTINUE),
+        })
+    }
+
+    /// `*` unless given.
+    fn origins(self, section: &mut Section<'_>) -> Origins {
+        let Some(elements) = section.values_or_sections("origins", origin) else {
+            return Origins::Any;
+        };
+        let mut these = Vec::new();
+        for element in elements {
+            match element {
+                Element::Value(Found { value: None, .. }) => return Origins::Any,
+                Element::Value(Found {
+                    value: Some(origin), ..
+                }) => these.push(OriginMatch::Exact(origin)),
+                Element::Section(mut section) => {
+                    section.require("regex", "use an origin or `regex: …`");
+                    let pattern = section.value("regex", pattern);
+                    these.extend(pattern.map(|found| OriginMatch::Regex(found.value)));
+                    section.finish();
+                }
+            }
+        }
+        Origins::These(these)
+    }
+
+    /// Returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which this one replaces.
+    fn ip_restriction(
+        self,
+        section: &mut Section<'_>,
+        inherited: Option<&IpRestriction>,
+    ) -> Option<IpRestriction> {
+        // `/v1/config` prints a denylist with all four keys and `allow: []`. That form is valid with a warning.
+        let is_printed_denylist = section.peek("deny").is_some_and(|deny| !deny.is_empty())
+            && section
+                .peek("allow")
+                .is_some_and(|allow| matches!(allow.value, crate::load::layer::Value::List(_)))
+            && section.has("status")
+            && section.has("message");
+        if !is_printed_denylist {
+            section.reject_empty(
+                "allow",
+                "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none",
+            );
+        }
+        if inherited.is_some() && !section.has("allow") {
+            section.reject_empty(
+                "deny",
+                "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`",
+            );
+        }
+        let allow = section.values("allow", network).map(values).unwrap_or_default();
+        let deny = section.values("deny", network).map(values).unwrap_or_default();
+        if !section.has("allow") && !section.has("deny") {
+            let remedy = "add CIDR ranges to `allow` or `deny`";
+            self.report
+                .wrong(&section.at, "the IP restriction is empty", remedy);
+        }
+        let restricts = !(allow.is_empty() && deny.is_empty());
+        restricts.then_some(IpRestriction {
+            allow,
+            deny,
+            status: section.value_or("status", error_status, StatusCode::FORBIDDEN),
+            message: section.value_or("message", one_line, "Your IP address is not allowed".to_owned()),
+        })
+    }
+
+    fn user_agents(self, section: &mut Section<'_>) -> Option<UserAgents> {
+        let allowed = |text: &str| match text {
+            "" => wrong("an empty pattern would allow every user agent", "remove it"),
+            text => agent_pattern(text),
+        };
+        let allow = section.values("allow", allowed).map(values).unwrap_or_default();
+        let deny = section
+            .values("deny", agent_pattern)
+            .map(values)
+            .unwrap_or_default();
+        let deny_robots = section.read(&keys::DENY_ROBOTS);
+        if deny.is_empty() && !deny_robots {
+            let remedy = "add patterns to `deny`, or set `deny_robots: true`";
+            self.report
+                .wrong(&section.at, "the user agent filter denies nothing", remedy);
+        }
+        Some(UserAgents {
+            allow,
+            deny,
+            deny_robots,
+        })
+    }
+
+    fn correlation_id(self, section: &mut Section<'_>) -> Option<CorrelationId> {
+        let name = HeaderName::from_static("x-correlation-id");
+        Some(CorrelationId {
+            header: section.value_or("header", changed_header, name),
+            generator: section.value_or("generator", generator, IdGenerator::default()),
+            echo: section.read(&keys::ECHO),
+        })
+    }
+}
+
+fn values<T>(found: Found<Vec<Found<T>>>) -> Vec<T> {
+    found.value.into_iter().map(|found| found.value).collect()
+}
+
+fn agent_pattern(text: &str) -> Result<AgentPattern, Wrong> {
+    AgentPattern::try_new(text).or_else(|error| {
+        wrong(
+            format!("invalid regular expression `{}`: {error}", shown(text)),
+            "",
+        )
+    })
+}
+
+fn generator(text: &str) -> Result<IdGenerator, Wrong> {
+    let known = [IdGenerator::Uuid, IdGenerator::Counter];
+    let found = known.into_iter().find(|generator| generator.name() == text);
+    found.map_or_else(
+        || {
+            let remedy = did_you_mean(text, ["uuid", "counter"]);
+            wrong(
+                format!(
+                    "invalid generator `{}`: expected `uuid` or `counter`",
+                    shown(text)
+                ),
+                remedy,
+            )
+        },
+        Ok,
+    )
+}

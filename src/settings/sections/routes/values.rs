@@ -1,0 +1,388 @@
+//! Readers of the texts that routes are made of.
+
+use std::net::Ipv6Addr;
+
+use http::uri::Authority;
+use http::{HeaderName, HeaderValue, Method, StatusCode};
+
+use crate::diagnostics::error::did_you_mean;
+use crate::model::routes::pattern::Pattern;
+use crate::model::routes::route::{HostMatch, UrlScheme};
+use crate::model::routes::template::Template;
+use crate::request::path::{EscapedSlashes, PathError, normalize};
+use crate::sections::syntax::{is_host_name, plain_path};
+use crate::text::scalars::{Wrong, integer, shown, wrong};
+
+/// Longest name or value of a header field or query parameter.
+const VALUE_BYTES_MAX: usize = 4096;
+/// Longest body of a fixed response: it is kept in memory, and written in a configuration file.
+const BODY_BYTES_MAX: usize = 64 * 1024;
+
+/// Fields that concern one connection (RFC 9110 §7.6.1) or frame a message.
+const OF_ONE_CONNECTION: [&str; 10] = [
+    "connection",
+    "content-length",
+    "expect",
+    "http2-settings",
+    "keep-alive",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+/// Fields in which Weir says what it saw, or what became of the request.
+const OWN: [&str; 10] = [
+    "forwarded",
+    "ratelimit",
+    "ratelimit-policy",
+    "via",
+    "x-forwarded-client-cert",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-proto",
+    "x-real-ip",
+    "x-request-id",
+];
+const OWN_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
+
+/// Reads a host that a route answers to, in lower case: host names compare without case (RFC 9110 §4.2.3).
+pub(crate) fn host_match(text: &str) -> Result<HostMatch, Wrong> {
+    let host = text.to_ascii_lowercase();
+    if let Some(name) = host.strip_prefix("*.")
+        && is_host_name(name)
+    {
+        return Ok(HostMatch::Below(name.trim_end_matches('.').to_owned()));
+    }
+    if let Some(name) = host.strip_prefix("?.")
+        && is_host_name(name)
+    {
+        return Ok(HostMatch::Child(name.trim_end_matches('.').to_owned()));
+    }
+    if let Some(name) = host.strip_suffix(".*")
+        && !name.ends_with('.')
+        && name.split('.').all(is_host_name)
+    {
+        return Ok(HostMatch::Above(name.to_owned()));
+    }
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    if is_host_name(&host) || bare.is_some_and(|bare| bare.parse::<Ipv6Addr>().is_ok()) {
+        return Ok(HostMatch::Exact(host.trim_end_matches('.').to_owned()));
+    }
+    wrong(
+        format!("invalid host `{}`", shown(text)),
+        "use a name without scheme or port, such as `example.com` or `*.example.com`",
+    )
+}
+
+/// Reads a path, which is brought in the form that requests have.
+pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
+    move |text| {
+        plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
+        normal_path(text, slashes)
+    }
+}
+
+/// Reads the path prefix of a route, without a trailing slash unless it is `/`.
+pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
+    move |text| {
+        let path = plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
+        normal_path(if path.is_empty() { "/" } else { &path }, slashes)
+    }
+}
+
+/// Reads how a path begins, which may end within a segment.
+pub(crate) fn path_start(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
+    move |text| {
+        plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
+        normal_path(text, slashes)
+    }
+}
+
+fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, Wrong> {
+    // Where an encoded slash is to make no difference, no request gets to a path that has one.
+    let slashes = match slashes {
+        EscapedSlashes::Check | EscapedSlashes::Refuse => EscapedSlashes::Refuse,
+        EscapedSlashes::Pass => EscapedSlashes::Pass,
+    };
+    match normalize(path, slashes) {
+        Ok(path) => Ok(path.into_owned()),
+        Err(PathError::EscapedSlash) => wrong(
+            format!(
+                "path `{}` can never match because it contains an encoded slash",
+                shown(path)
+            ),
+            "set `routing.escaped_slashes: pass`, or change the path",
+        ),
+        Err(error) => wrong(format!("invalid path `{}`: {error}", shown(path)), ""),
+    }
+}
+
+/// Reads a regular expression.
+pub(crate) fn pattern(text: &str) -> Result<Pattern, Wrong> {
+    Pattern::try_new(text).or_else(|error| {
+        wrong(
+            format!("invalid regular expression `{}`: {error}", shown(text)),
+            "",
+        )
+    })
+}
+
+/// Reads a method. Methods compare with case (RFC 9110 §9.1).
+pub(crate) fn method(text: &str) -> Result<Method, Wrong> {
+    let problem = || format!("invalid HTTP method `{}`", shown(text));
+    if text.bytes().any(|b| b.is_ascii_lowercase()) {
+        return wrong(problem(), format!("use `{}`", shown(&text.to_ascii_uppercase())));
+    }
+    match Method::from_bytes(text.as_bytes()) {
+        Ok(Method::CONNECT | Method::TRACE) => {
+            wrong(format!("{text} requests are rejected before routing"), "")
+        }
+        Ok(method) => Ok(method),
+        Err(_) => wrong(problem(), "use a method such as `GET`"),
+    }
+}
+
+/// Reads the name of a header field that a request is matched by.
+pub(crate) fn matched_header(text: &str) -> Result<HeaderName, Wrong> {
+    let name = header_name(text)?;
+    if name == http::header::HOST {
+        return wrong("the `Host` header cannot be matched in `headers`", "use `hosts`");
+    }
+    Ok(name)
+}
+
+/// Reads the name of a header field that a route changes.
+pub(crate) fn changed_header(text: &str) -> Result<HeaderName, Wrong> {
+    let name = header_name(text)?;
+    let text = name.as_str();
+    if OF_ONE_CONNECTION.contains(&text) {
+        let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
+        return wrong(problem, "remove it, Weir sets it for each connection");
+    }
+    if OWN.contains(&text) || OWN_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+        let problem = format!("header `{text}` is reserved by Weir");
+        return wrong(problem, "remove it, or choose a different name");
+    }
+    if name == http::header::HOST {
+        return wrong(
+            "the `Host` header cannot be modified here",
+            "use `rewrite.host` or `preserve_host`",
+        );
+    }
+    Ok(name)
+}
+
+/// Reads the name of a request header that a route changes. A route may override the scheme and host that Weir reports, for example
+/// if TLS is terminated in front of it.
+pub(crate) fn changed_request_header(text: &str) -> Result<HeaderName, Wrong> {
+    let name = header_name(text)?;
+    if matches!(name.as_str(), "x-forwarded-host" | "x-forwarded-proto") {
+        return Ok(name);
+    }
+    changed_header(text)
+}
+
+/// Why no route can give the header field `name` this `value`; `None` where one can.
+#[must_use]
+pub fn refused_header(name: &str, value: &str) -> Option<String> {
+    let wrong = changed_header(name).err().or_else(|| header_value(value).err());
+    wrong.map(|wrong| wrong.problem)
+}
+
+/// Reads the name of any header field.
+pub(crate) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
+    let name = HeaderName::from_bytes(text.as_bytes()).ok();
+    match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
+        Some(name) => Ok(name),
+        None => wrong(format!("invalid header name `{}`", shown(text)), ""),
+    }
+}
+
+/// Reads a regular expression that values are compared with. As of every value, no message repeats it: it may be a secret.
+pub(crate) fn value_pattern(text: &str) -> Result<Pattern, Wrong> {
+    Pattern::try_new(text).or_else(|error| wrong(format!("invalid regular expression: {error}"), ""))
+}
+
+/// Reads the value that a header field gets, which no message repeats.
+pub(crate) fn header_value(text: &str) -> Result<HeaderValue, Wrong> {
+    let value = HeaderValue::from_str(text).ok();
+    let plain = text.is_ascii() && text.trim() == text && text.len() <= VALUE_BYTES_MAX;
+    match value.filter(|_| plain) {
+        Some(value) => Ok(value),
+        None => wrong(
+            "invalid header value",
+            "use printable ASCII without leading or trailing spaces",
+        ),
+    }
+}
+
+/// Reads the value that a header field of a request gets, which may be worked out for each.
+pub(crate) fn requested_value(text: &str) -> Result<HeaderValue, Wrong> {
+    check_template(text)?;
+    header_value(text)
+}
+
+/// The same of a parameter of its query.
+pub(crate) fn requested_text(text: &str) -> Result<String, Wrong> {
+    if check_template(text)?.is_some_and(|template| template.has_claims) {
+        return wrong(
+            "JWT claims can only be used in headers",
+            "move it to `request_headers`",
+        );
+    }
+    compared_text(text)
+}
+
+fn check_template(text: &str) -> Result<Option<Template>, Wrong> {
+    match Template::parse(text) {
+        Ok(template) => Ok(template),
+        Err(_) => wrong(
+            "invalid template expression in `$(…)`",
+            "use an expression such as `$(headers.x_user)`, see docs/routing.md",
+        ),
+    }
+}
+
+/// Reads a value of a field or parameter, or the name of a parameter. No message repeats it.
+pub(crate) fn compared_text(text: &str) -> Result<String, Wrong> {
+    if text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
+        return wrong("the text is too long or contains control characters", "");
+    }
+    Ok(text.to_owned())
+}
+
+/// Reads the status of a redirect.
+pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, Wrong> {
+    match text {
+        "301" | "302" | "303" | "307" | "308" => status(text),
+        _ => wrong(
+            format!("invalid redirect status `{}`", shown(text)),
+            "use 301, 302, 303, 307 or 308",
+        ),
+    }
+}
+
+/// Reads the status of a final response.
+pub(crate) fn status(text: &str) -> Result<StatusCode, Wrong> {
+    let number = integer(200..=599_u16)(text)?;
+    StatusCode::from_u16(number).or_else(|_| wrong(format!("invalid status code `{}`", shown(text)), ""))
+}
+
+/// Reads the status of an error.
+pub(crate) fn error_status(text: &str) -> Result<StatusCode, Wrong> {
+    let number = integer(400..=599_u16)(text)?;
+    StatusCode::from_u16(number).or_else(|_| wrong(format!("invalid status code `{}`", shown(text)), ""))
+}
+
+/// Reads words for a client, in one line.
+pub(crate) fn one_line(text: &str) -> Result<String, Wrong> {
+    if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
+        return wrong(
+            "the message is empty, too long or contains control characters",
+            "use a single line of text",
+        );
+    }
+    Ok(text.to_owned())
+}
+
+/// Reads an origin as browsers write it: `scheme://host[:port]`, or `null`. `*` is `None`: every one.
+pub(crate) fn origin(text: &str) -> Result<Option<String>, Wrong> {
+    const REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
+    let problem = || format!("invalid origin `{}`", shown(text));
+    let lower = text.to_ascii_lowercase();
+    if matches!(text, "*" | "null") {
+        return Ok(Some(lower).filter(|origin| origin != "*"));
+    }
+    let Some((scheme, authority)) = lower.split_once("://") else {
+        return wrong(problem(), REMEDY);
+    };
+    let is_scheme = scheme.starts_with(|c: char| c.is_ascii_lowercase())
+        && scheme
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"+-.".contains(&b));
+    if !is_scheme || upstream_host(authority).is_err() {
+        return wrong(problem(), REMEDY);
+    }
+    let port = match scheme {
+        "http" => ":80",
+        "https" => ":443",
+        _ => return Ok(Some(lower)),
+    };
+    let authority = authority.strip_suffix(port).unwrap_or(authority);
+    Ok(Some(format!("{scheme}://{authority}")))
+}
+
+/// Reads the scheme of a URL.
+pub(crate) fn scheme(text: &str) -> Result<UrlScheme, Wrong> {
+    match text {
+        "http" => Ok(UrlScheme::Http),
+        "https" => Ok(UrlScheme::Https),
+        _ => {
+            let remedy = did_you_mean(text, ["http", "https"]);
+            wrong(
+                format!("invalid scheme `{}`: expected `http` or `https`", shown(text)),
+                remedy,
+            )
+        }
+    }
+}
+
+/// Reads the host of a redirect, which has no port.
+pub(crate) fn redirect_host(text: &str) -> Result<String, Wrong> {
+    match host_match(text) {
+        Ok(HostMatch::Exact(host)) => Ok(host),
+        _ => wrong(
+            format!("invalid host `{}`", shown(text)),
+            "use a name without scheme or port, such as `example.com`",
+        ),
+    }
+}
+
+/// Reads the Host that an upstream sees: `HOST` or `HOST:PORT`.
+pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, Wrong> {
+    let authority = text.parse::<Authority>().ok();
+    let plain = |authority: &Authority| {
+        let port_fits = match authority.as_str().strip_prefix(authority.host()) {
+            Some("") => true,
+            Some(_) => authority.port_u16().is_some_and(|port| port != 0),
+            None => false,
+        };
+        port_fits && matches!(host_match(authority.host()), Ok(HostMatch::Exact(_)))
+    };
+    match authority.filter(plain).map(|_| HeaderValue::from_str(text)) {
+        Some(Ok(value)) => Ok(value),
+        _ => wrong(
+            format!("invalid host `{}`", shown(text)),
+            "use HOST or HOST:PORT, such as `app.internal`",
+        ),
+    }
+}
+
+/// Reads the body of a fixed response.
+pub(crate) fn body(text: &str) -> Result<String, Wrong> {
+    if text.len() > BODY_BYTES_MAX {
+        let problem = format!("the body is too large ({} bytes)", text.len());
+        return wrong(problem, format!("the maximum is {BODY_BYTES_MAX}"));
+    }
+    Ok(text.to_owned())
+}
+
+/// Reads what becomes of encoded slashes.
+pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, Wrong> {
+    match text {
+        "check" => Ok(EscapedSlashes::Check),
+        "refuse" => Ok(EscapedSlashes::Refuse),
+        "pass" => Ok(EscapedSlashes::Pass),
+        _ => {
+            let remedy = did_you_mean(text, ["check", "refuse", "pass"]);
+            wrong(
+                format!(
+                    "invalid value `{}`: expected `check`, `refuse` or `pass`",
+                    shown(text)
+                ),
+                remedy,
+            )
+        }
+    }
+}

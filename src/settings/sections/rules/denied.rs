@@ -1,0 +1,101 @@
+//! What a denied client is told: `denied`.
+
+use http::header::CONTENT_TYPE;
+use http::{HeaderName, HeaderValue, StatusCode};
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::Report;
+use crate::schema::section_reader::Section;
+use crate::sections::routes::values::{changed_header, header_value};
+use crate::text::scalars::{Wrong, integer, wrong};
+use weir_rules::DeniedAnswer;
+
+/// Longest message: a page of text.
+const MESSAGE_BYTES_MAX: usize = 4096;
+
+/// Reads the answer of a rule that denies; Kong's where it says nothing.
+pub(crate) fn read(section: &mut Section<'_>, report: &Report) -> DeniedAnswer {
+    let mut section = section.section("denied");
+    let standard = DeniedAnswer::default();
+    let answer = DeniedAnswer {
+        status: section.value_or("status", status, standard.status),
+        message: section.value_or("message", message, standard.message),
+        content_type: section.value("content_type", media_type).map(|found| found.value),
+        headers: headers(section.section("headers"), report),
+    };
+    section.finish();
+    answer
+}
+
+fn status(text: &str) -> Result<StatusCode, Wrong> {
+    let status = integer(400..=599u16)(text)?;
+    Ok(StatusCode::from_u16(status).expect("the range is one of statuses"))
+}
+
+fn message(text: &str) -> Result<String, Wrong> {
+    let is_plain = !text
+        .chars()
+        .any(|char| char.is_control() && !matches!(char, '\n' | '\t'));
+    if is_plain && text.len() <= MESSAGE_BYTES_MAX {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            "the message is too long or contains control characters",
+            format!("use at most {MESSAGE_BYTES_MAX} bytes of text"),
+        )
+    }
+}
+
+fn media_type(text: &str) -> Result<HeaderValue, Wrong> {
+    let value = header_value(text)?;
+    let essence = text.split(';').next().unwrap_or_default();
+    match essence.trim_end().split_once('/') {
+        Some((kind, subtype)) if !kind.is_empty() && !subtype.is_empty() && !essence.contains(',') => {
+            Ok(value)
+        }
+        _ => wrong(
+            format!("invalid media type `{text}`"),
+            "use a type such as `application/json`",
+        ),
+    }
+}
+
+fn headers(mut section: Section<'_>, report: &Report) -> Vec<(HeaderName, HeaderValue)> {
+    let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
+    for key in section.keys() {
+        let value = section.value(key, header_value);
+        match changed_header(key) {
+            Ok(name) if name == CONTENT_TYPE => {
+                report.wrong(
+                    &section.at_of(key),
+                    "`Content-Type` cannot be set in `headers`",
+                    "use `content_type`",
+                );
+            }
+            Ok(name) if headers.iter().any(|(known, _)| *known == name) => {
+                report.wrong(&section.at_of(key), "duplicate key", "remove one of them");
+            }
+            Ok(name) => headers.extend(value.map(|found| (name, found.value))),
+            Err(Wrong { problem, remedy }) => report.wrong(&section.at_of(key), problem, remedy),
+        }
+    }
+    section.finish();
+    headers.sort_by(|(a, _), (b, _)| a.as_str().cmp(b.as_str()));
+    headers
+}
+
+/// As a file would say it; nothing where it is Kong's.
+pub(crate) fn to_json(answer: &DeniedAnswer) -> Value {
+    if *answer == DeniedAnswer::default() {
+        return Value::Null;
+    }
+    let text = |value: &HeaderValue| value.to_str().unwrap_or_default().to_owned();
+    let headers = answer.headers.iter();
+    let headers = headers.map(|(name, value)| (name.to_string(), Value::from(text(value))));
+    json!({
+        "status": answer.status.as_u16(),
+        "message": answer.message,
+        "content_type": answer.content_type.as_ref().map(text),
+        "headers": Value::Object(headers.collect()),
+    })
+}

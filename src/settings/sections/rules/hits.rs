@@ -1,0 +1,224 @@
+//! What requests cost: `hits`, a number for all of them, or a section that says more.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use http::{HeaderName, Method};
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::{At, Report};
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::routes::values::{matched_header, method};
+use crate::sections::syntax::{hits, rule_text};
+use crate::sections::traffic::Names;
+use crate::text::scalars::Wrong;
+use super::{token_costs, settings as keys};
+use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
+
+/// What a rule says of the hits of its requests.
+pub(crate) struct WrittenHits {
+    /// Those of a request unless it says otherwise.
+    pub(crate) all: Hits,
+    pub(crate) sources: RequestHits,
+    pub(crate) usage: Option<Arc<TokenCost>>,
+    /// The place of `hold: false`.
+    pub(crate) unheld: Option<At>,
+    /// Every number, which has to fit the windows.
+    numbers: Vec<Found<Hits>>,
+    by_route: Vec<(String, Found<Hits>)>,
+}
+
+/// Reads what a request costs, and where else that stands.
+pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Report) -> WrittenHits {
+    let hits = token_costs::in_unit(counts_money, hits);
+    if !section.is_section("hits") {
+        return WrittenHits::new(section.value("hits", hits), RequestHits::default());
+    }
+    let mut section = section.section("hits");
+    let all = section.value("all", hits);
+    let by_method = by_method(section.section("by_method"), hits, report);
+    let by_route = by_route(section.section("by_route"), hits);
+    if section.has("statuses") {
+        section.require_elements(
+            "statuses",
+            "add at least one status, or remove the key to count all responses",
+        );
+    }
+    let statuses = section.values("statuses", rule_text);
+    let mut sources = RequestHits {
+        by_method: by_method
+            .iter()
+            .map(|(method, found)| (method.clone(), found.value))
+            .collect(),
+        request_header: header(&mut section, "request_header"),
+        response_header: header(&mut section, "response_header"),
+        hides_response_header: section.read(&keys::HIDE_RESPONSE_HEADER),
+        statuses: statuses.map_or_else(Vec::new, |found| {
+            found.value.into_iter().map(|one| one.value).collect()
+        }),
+    };
+    if sources.hides_response_header && sources.response_header.is_none() {
+        let at = section.at_of("hide_response_header");
+        report.wrong(
+            &at,
+            "requires `response_header`",
+            "set `response_header`, or remove this key",
+        );
+    }
+    let usage = token_costs::read(&mut section, report);
+    if usage.is_some() {
+        sources.statuses = vec![Statuses::ALL];
+    }
+    let unheld = section
+        .find(&keys::HOLD)
+        .filter(|found| !found.value)
+        .map(|found| found.at);
+    if let Some(at) = unheld
+        .as_ref()
+        .filter(|_| usage.is_some() || !sources.is_known_later())
+    {
+        report.wrong(
+            at,
+            "applies only to `statuses` and `response_header`",
+            "remove this key",
+        );
+    }
+    section.finish();
+    let mut written = WrittenHits::new(all, sources);
+    written.unheld = unheld;
+    written.usage = usage;
+    written
+        .numbers
+        .extend(by_method.into_iter().map(|(_, found)| found));
+    written
+        .numbers
+        .extend(by_route.iter().map(|(_, found)| found.clone()));
+    written.by_route = by_route;
+    written
+}
+
+impl WrittenHits {
+    fn new(all: Option<Found<Hits>>, sources: RequestHits) -> Self {
+        Self {
+            all: all.as_ref().map_or(Hits::ONE, |found| found.value),
+            sources,
+            usage: None,
+            unheld: None,
+            numbers: all.into_iter().collect(),
+            by_route: Vec::new(),
+        }
+    }
+
+    /// Returns the cost of each route in `by_route`, which must exist and be in `scope`.
+    pub(crate) fn route_costs(
+        &self,
+        scope: &RuleScope,
+        names: &mut Names,
+        report: &Report,
+    ) -> BTreeMap<String, Hits> {
+        for (route, found) in &self.by_route {
+            if matches!(scope, RuleScope::Routes(routes) if !routes.contains(route)) {
+                let problem = format!("the rule does not apply to route `{route}`");
+                report.wrong(
+                    &found.at,
+                    problem,
+                    "add it to the rule's `route`, or remove this key",
+                );
+            } else {
+                names.routes_wanted.push(Found {
+                    value: route.clone(),
+                    at: found.at.clone(),
+                });
+            }
+        }
+        self.by_route
+            .iter()
+            .map(|(route, found)| (route.clone(), found.value))
+            .collect()
+    }
+
+    /// What a request costs has to fit each of the windows.
+    pub(crate) fn check(&self, windows: &[Found<WindowLimit>], report: &Report) {
+        let is_pool = |found: &Found<WindowLimit>| {
+            matches!(
+                found.value.kind(),
+                LimitKind::Bucket { .. } | LimitKind::Concurrency
+            )
+        };
+        if let Some(at) = self.unheld.as_ref().filter(|_| windows.iter().any(is_pool)) {
+            report.wrong(
+                at,
+                "cannot be combined with `rate` or `concurrent`",
+                "use `windows`, or remove this key",
+            );
+        }
+        let Some(limit) = windows.iter().filter_map(|found| found.value.cost_max()).min() else {
+            return;
+        };
+        for hits in self
+            .numbers
+            .iter()
+            .filter(|hits| u64::from(hits.value.get()) > limit)
+        {
+            let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.usage.as_deref() {
+                Some(TokenCost::Priced(_)) => Money(hits).to_string(),
+                _ => hits.to_string(),
+            });
+            let problem = format!("a cost of {cost} per request exceeds the limit of {limit}");
+            report.wrong(&hits.at, problem, "lower the cost or raise the limit");
+        }
+    }
+}
+
+fn by_method(
+    mut section: Section<'_>,
+    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
+    report: &Report,
+) -> Vec<(Method, Found<Hits>)> {
+    let mut methods = Vec::new();
+    for key in section.keys() {
+        let found = section.value(key, hits);
+        match method(key) {
+            Ok(method) => methods.extend(found.map(|found| (method, found))),
+            Err(Wrong { problem, remedy }) => report.wrong(&section.at_of(key), problem, remedy),
+        }
+    }
+    section.finish();
+    methods.sort_by(|(a, _), (b, _)| a.as_str().cmp(b.as_str()));
+    methods
+}
+
+fn by_route(
+    mut section: Section<'_>,
+    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
+) -> Vec<(String, Found<Hits>)> {
+    let keys = section.keys().into_iter();
+    let routes = keys
+        .filter_map(|key| Some((key.to_owned(), section.value(key, hits)?)))
+        .collect();
+    section.finish();
+    routes
+}
+
+fn header(section: &mut Section<'_>, key: &'static str) -> Option<HeaderName> {
+    section.value(key, matched_header).map(|found| found.value)
+}
+
+/// As a file would say it: a number where that is all.
+pub(crate) fn to_json(all: Hits, sources: &RequestHits) -> Value {
+    if *sources == RequestHits::default() {
+        return all.get().into();
+    }
+    let name = |name: &Option<HeaderName>| name.as_ref().map(|name| name.as_str().to_owned());
+    let methods = sources.by_method.iter();
+    let methods = methods.map(|(method, hits)| (method.to_string(), Value::from(hits.get())));
+    let statuses: Vec<_> = sources.statuses.iter().map(ToString::to_string).collect();
+    json!({
+        "all": all.get(),
+        "by_method": Value::Object(methods.collect()),
+        "request_header": name(&sources.request_header),
+        "response_header": name(&sources.response_header),
+        "hide_response_header": sources.hides_response_header,
+        "statuses": sources.selects_statuses().then_some(statuses),
+    })
+}

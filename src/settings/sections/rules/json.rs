@@ -1,0 +1,156 @@
+//! Rules as texts: as a file would say them, and for the digest by which nodes compare what they go by.
+
+use serde_json::{Value, json};
+
+use crate::model::rules::definition::RuleDefinition;
+use crate::model::rules::selector::Selector;
+use crate::operations::json::period_text;
+use super::{limit_kinds, options, token_costs};
+use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
+
+/// The rules of a file, as it would say them.
+pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
+    // Tiers precede their rule.
+    let families = rules.split_inclusive(|rule| rule.overrides.is_none());
+    let families = families.filter_map(<[_]>::split_last);
+    // Those of the rate limit service stand with their descriptors.
+    let own = families.filter(|(rule, _)| rule.count_by != CountBy::Descriptor);
+    let with_tiers = |(rule, tiers): (&RuleDefinition, &[RuleDefinition])| {
+        let mut json = to_json(rule, ToString::to_string);
+        if !tiers.is_empty() {
+            json["overrides"] = tiers.iter().map(override_to_json).collect();
+        }
+        if let Some(usage) = &rule.usage {
+            (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
+        }
+        add_newer_settings(rule, &mut json);
+        json
+    };
+    own.map(with_tiers).collect()
+}
+
+/// Adds the settings that the released [`Rule`] lacks, except `usage`. A default must add nothing, or the digest would differ from
+/// that of earlier versions.
+fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
+    for (key, list) in [
+        ("for", &rule.only),
+        ("exempt", &rule.exempt),
+        ("deny", &rule.deny),
+    ] {
+        let newer = list.iter().filter(|it| it.is_newer());
+        let newer: Vec<Value> = newer.map(|it| it.to_string().into()).collect();
+        if !newer.is_empty() {
+            json[key] = [json[key].as_array().cloned().unwrap_or_default(), newer]
+                .concat()
+                .into();
+        }
+    }
+    if rule.shares_counters {
+        json["counters"] = "shared".into();
+    }
+    if rule.reports {
+        json["report"] = rule
+            .report_period
+            .map_or(true.into(), |period| period_text(period).into());
+    }
+    if json["hits"].is_number() && !(rule.holds && rule.hits_by_route.is_empty()) {
+        json["hits"] = json!({"all": json["hits"]});
+    }
+    if !rule.holds {
+        json["hits"]["hold"] = false.into();
+    }
+    if !rule.hits_by_route.is_empty() {
+        let costs = rule.hits_by_route.iter();
+        json["hits"]["by_route"] = costs.map(|(route, hits)| (route.clone(), hits.get())).collect();
+    }
+}
+
+/// Returns the texts of `rules` for the configuration digest, in the form and order that all versions use.
+pub(crate) fn digest_texts(rules: &[RuleDefinition], who: impl Fn(&Who) -> String) -> Vec<String> {
+    let mut texts: Vec<_> = rules.iter().map(|rule| digest_text(rule, &who)).collect();
+    texts.sort_unstable();
+    let mut by_name: Vec<_> = rules.iter().collect();
+    by_name.sort_unstable_by_key(|rule| &rule.name);
+    for rule in &by_name {
+        let usage = rule.usage.as_deref().map(token_costs::to_json);
+        texts.extend(usage.map(|usage| json!([rule.name, usage]).to_string()));
+    }
+    for rule in by_name {
+        let blank = json!({"extends": rule.name, "hits": 1});
+        let mut json = blank.clone();
+        add_newer_settings(rule, &mut json);
+        if json != blank || rule.within.iter().any(Selector::is_newer) {
+            texts.push(json.to_string());
+        }
+    }
+    texts
+}
+
+/// A text that two rules share exactly when they say the same, as far as `who` tells those apart whom they name; the order of
+/// windows says nothing.
+fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) -> String {
+    let mut json = to_json(rule, who);
+    json["overrides"] = json!(rule.overrides);
+    if let Some(Value::Array(windows)) = json.get_mut("windows") {
+        windows.sort_unstable_by_key(ToString::to_string);
+    }
+    // Versions with different rules for a time zone count in different windows, which must show as a mismatch.
+    let zones = rule
+        .windows
+        .iter()
+        .filter_map(|window| window.period.zone_fingerprint());
+    if let Some(fingerprint) = zones.reduce(u64::wrapping_add) {
+        json["zone_rules"] = fingerprint.into();
+    }
+    json.to_string()
+}
+
+/// Those who are named; null for nobody.
+pub(crate) fn listed(named: &[Who]) -> Value {
+    listed_by(named, ToString::to_string)
+}
+
+fn to_json(rule: &Rule, who: impl Fn(&Who) -> String) -> Value {
+    let mut json = json!({
+        "name": rule.name,
+        "by": rule.count_by.to_string(),
+        "missing": match rule.missing {
+            Missing::Ip => None,
+            Missing::Skip => Some("skip"),
+            Missing::Deny => Some("deny"),
+        },
+        "ipv4_prefix": rule.ipv4_prefix,
+        "ipv6_prefix": rule.ipv6_prefix,
+        "for": listed_by(&rule.only, &who),
+        "exempt": listed_by(&rule.exempt, &who),
+        "deny": listed_by(&rule.deny, &who),
+        "one_of": rule.one_of,
+        "mode": rule.mode,
+    });
+    limit_kinds::add_json(&rule.windows, &mut json);
+    options::add_json(rule, &mut json);
+    match &rule.scope {
+        RuleScope::Everything => {}
+        RuleScope::Routes(names) => match names.as_slice() {
+            [name] => json["route"] = name.as_str().into(),
+            names => json["route"] = names.into(),
+        },
+        RuleScope::Upstream(name) => json["upstream"] = name.as_str().into(),
+    }
+    json
+}
+
+fn override_to_json(rule: &RuleDefinition) -> Value {
+    let name = rule.name.rsplit('/').next().unwrap_or_default();
+    let only: Vec<_> = rule.only.iter().map(ToString::to_string).collect();
+    let mut json = json!({ "name": name, "for": only, "counters": rule.shares_counters.then_some("shared") });
+    limit_kinds::add_json(&rule.windows, &mut json);
+    json
+}
+
+fn listed_by(named: &[Who], who: impl Fn(&Who) -> String) -> Value {
+    match named {
+        [] => Value::Null,
+        some => some.iter().map(who).collect(),
+    }
+}

@@ -1,0 +1,132 @@
+//! The limits of a rule besides windows: `rate` and `burst`, `concurrent`, `queue` and `ban`.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::{At, Report};
+use crate::operations::json::{period_text, text};
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::syntax::window_limit;
+use crate::text::scalars::{duration, integer};
+use super::settings as keys;
+use super::token_costs::in_unit;
+use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
+
+/// The keys that this module reads and writes.
+pub(crate) const KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];
+
+const BAN_DURATIONS: std::ops::RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(31 * 86_400);
+
+/// Reads the limits that `section` has keys for.
+pub(crate) fn read(
+    section: &mut Section<'_>,
+    counts_money: bool,
+    report: &Report,
+) -> Vec<Found<WindowLimit>> {
+    let limits = [
+        bucket(section, counts_money, report),
+        concurrency(section),
+        queue(section, report),
+        ban(section, report),
+    ];
+    limits.into_iter().flatten().collect()
+}
+
+fn bucket(section: &mut Section<'_>, counts_money: bool, report: &Report) -> Option<Found<WindowLimit>> {
+    let rate = section.value("rate", in_unit(counts_money, window_limit));
+    let burst = section.value("burst", in_unit(counts_money, &integer(1..=keys::BURST_MAX)));
+    if section.has("burst") && !section.has("rate") {
+        let remedy = "set `rate`, such as `10/second`, or remove this key";
+        report.wrong(&section.at_of("burst"), "requires `rate`", remedy);
+    }
+    let rate = rate.filter(|_| burst.is_some() || !section.has("burst"))?;
+    let (size, at) = burst.map_or((rate.value.limit.hits(), rate.at.clone()), |burst| {
+        (burst.value, burst.at)
+    });
+    let value = checked(rate.value.with_burst(size), &at, report)?;
+    Some(Found { value, at: rate.at })
+}
+
+fn concurrency(section: &mut Section<'_>) -> Option<Found<WindowLimit>> {
+    let Found { value, at } = section.value("concurrent", integer(1..=keys::CONCURRENT_MAX))?;
+    let value = WindowLimit::concurrent(Limit::try_new(value)?);
+    Some(Found { value, at })
+}
+
+fn queue(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> {
+    let (is_set, mut section) = (parent.has("queue"), parent.section("queue"));
+    if is_set {
+        section.require("wait", "set the longest wait, such as `1s`");
+    }
+    let (wait, requests_max) = (
+        section.find(&keys::QUEUE_WAIT),
+        section.read(&keys::QUEUE_REQUESTS_MAX),
+    );
+    section.finish();
+    let wait = wait?;
+    let value = checked(WindowLimit::queue(requests_max, wait.value), &wait.at, report)?;
+    let at = parent.at_of("queue");
+    Some(Found { value, at })
+}
+
+fn ban(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> {
+    let (is_set, mut section) = (parent.has("ban"), parent.section("ban"));
+    if is_set {
+        section.require("after", "set the number of denials, such as `20/minute`");
+        section.require("for", "set the length of a ban, such as `10m`");
+    }
+    let (after, length) = (
+        section.value("after", window_limit),
+        section.value("for", duration(BAN_DURATIONS)),
+    );
+    section.finish();
+    let (after, length) = after.zip(length)?;
+    let value = checked(after.value.with_ban(length.value), &length.at, report)?;
+    let at = parent.at_of("ban");
+    Some(Found { value, at })
+}
+
+fn checked(limit: Result<WindowLimit, RuleError>, at: &At, report: &Report) -> Option<WindowLimit> {
+    limit
+        .map_err(|RuleError(problem)| report.wrong(at, problem, ""))
+        .ok()
+}
+
+/// Returns whether `limit` admits requests, as opposed to handling denied ones.
+pub(crate) fn is_quota(limit: WindowLimit) -> bool {
+    !matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. })
+}
+
+/// Adds the queue and the ban among `inherited` to `limits`, unless they have their own.
+pub(crate) fn inherit(limits: &mut Vec<WindowLimit>, inherited: &[WindowLimit]) {
+    for other in inherited.iter().filter(|other| !is_quota(**other)) {
+        if !limits.iter().any(|limit| limit.replaces(*other)) {
+            limits.push(*other);
+        }
+    }
+}
+
+/// Adds `limits` to the rule or override in `json`, as a file would have them.
+pub(crate) fn add_json(limits: &[WindowLimit], json: &mut Value) {
+    let mut windows = Vec::new();
+    for limit in limits {
+        let hits = limit.limit.hits();
+        let per_period = format!("{hits}/{}", period_text(limit.period));
+        match limit.kind() {
+            LimitKind::Bucket { burst } => (json["rate"], json["burst"]) = (per_period.into(), burst.into()),
+            LimitKind::Concurrency => json["concurrent"] = hits.into(),
+            LimitKind::Queue => {
+                json["queue"] = json!({ "wait": text(limit.period.nominal()), "requests_max": hits });
+            }
+            LimitKind::Ban { duration } => {
+                json["ban"] = json!({ "after": per_period, "for": format!("{}s", duration.as_secs()) });
+            }
+            _ => windows.push(per_period),
+        }
+    }
+    if !windows.is_empty() {
+        json["windows"] = windows.into();
+    }
+}

@@ -1,0 +1,93 @@
+//! What a rule does in its own way: how its windows follow one another, whether it denies, what its clients see, and
+//! what becomes of requests that its mode cannot decide.
+
+use serde_json::{Map, Value, json};
+
+use crate::diagnostics::suggestions;
+use crate::diagnostics::error::Report;
+use crate::schema::section_reader::{Found, Section};
+use crate::sections::replication::bounded::without_share;
+use crate::sections::syntax::{overflow, rule_text};
+use crate::text::scalars::Wrong;
+use super::{denied, hits, settings as keys};
+use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
+
+/// Reads the options of a rule that is decided by `mode`.
+pub(crate) fn read(
+    section: &mut Section<'_>,
+    mode: SyncMode,
+    hits: RequestHits,
+    report: &Report,
+) -> RuleOptions {
+    let options = RuleOptions {
+        algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
+        hits,
+        shadow: section.read(&keys::SHADOW),
+        denied: denied::read(section, report).into(),
+        headers: section.value("headers", rule_text).map(|found| found.value),
+        fails: FailPolicy {
+            overflow: section.value("overflow", overflow).map(|found| found.value),
+            without_share: section
+                .value("when_without_share", without_share)
+                .map(|found| found.value),
+        },
+    };
+    if let Some((key, objection)) = options.objection_to(mode) {
+        report.wrong(&section.at_of(key), objection, "set `mode: gossip` on the rule");
+    }
+    options
+}
+
+fn algorithm(text: &str) -> Result<Algorithm, Wrong> {
+    rule_text(text).map_err(|wrong| Wrong {
+        remedy: suggestions::algorithm(text).to_owned(),
+        ..wrong
+    })
+}
+
+/// Reports the options that would have no effect on these `limits`.
+pub(crate) fn check_limits(
+    section: &Section<'_>,
+    (options, hits): (&RuleOptions, Hits),
+    limits: &[Found<WindowLimit>],
+    report: &Report,
+) {
+    // Overrides can have limits that the rule lacks.
+    if limits.is_empty() || section.has("overrides") {
+        return;
+    }
+    if options.algorithm == Algorithm::Sliding && limits.iter().all(|found| !found.value.is_window()) {
+        report.wrong(
+            &section.at_of("algorithm"),
+            "applies only to `windows`",
+            "remove this key",
+        );
+    }
+    let has_costs = options.hits != RequestHits::default() || hits != Hits::ONE;
+    if has_costs && limits.iter().all(|found| found.value.cost_max().is_none()) {
+        let problem = "a request takes one `concurrent` slot whatever its cost";
+        report.wrong(
+            &section.at_of("hits"),
+            problem,
+            "remove this key, or add `windows` or `rate`",
+        );
+    }
+}
+
+/// Adds to `json` what a file would say of `rule`.
+pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
+    let options = &rule.options;
+    json["hits"] = hits::to_json(rule.hits, &options.hits);
+    let said = json!({
+        "algorithm": Some(options.algorithm).filter(|algorithm| *algorithm != Algorithm::Fixed).map(|algorithm| algorithm.to_string()),
+        "shadow": Some(true).filter(|_| options.shadow),
+        "denied": denied::to_json(&options.denied),
+        "headers": options.headers.map(|style| style.to_string()),
+        "overflow": options.fails.overflow,
+        "when_without_share": options.fails.without_share.map(|fallback| fallback.to_string()),
+    });
+    let said = said.as_object().map_or_else(Map::new, Clone::clone);
+    for (key, value) in said.into_iter().filter(|(_, value)| !value.is_null()) {
+        json[key] = value;
+    }
+}

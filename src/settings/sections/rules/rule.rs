@@ -1,0 +1,153 @@
+//! Rules: who is limited, by what, and by how much.
+//!
+//! One file for each thing that a rule says, with its keys. A setting that a rule does not need stands in [`Rule::new`]
+//! with its default.
+
+pub(crate) mod kinds;
+
+use crate::diagnostics::error::{At, Report};
+use crate::model::rules::definition::RuleDefinition;
+use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
+use crate::model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
+use crate::model::rules::selector::Selector;
+use crate::schema::section_reader::Section;
+use crate::sections::replication::bounded::BoundedConfig;
+use crate::sections::syntax::{rule_text, sync_mode};
+use crate::sections::traffic::{Names, unique_name};
+use crate::text::scalars::{Wrong, boolean};
+use super::json::{all_to_json, digest_texts, listed};
+use super::overrides::SHARED_IN_BOUNDED;
+use super::reachability::check_reach;
+use super::selectors::{Everywhere, everywhere};
+use super::windows::check_windows;
+use weir_rules::{Period, Rule, SyncMode};
+
+
+/// A rule, and where it was written.
+pub(crate) struct Written {
+    pub(crate) rule: RuleDefinition,
+    places: Places,
+}
+
+/// Where a rule is, and the keys that say whom it concerns.
+pub(super) struct Places {
+    whole: At,
+    keys: [At; 7],
+}
+
+impl Places {
+    fn of(section: &Section<'_>) -> Self {
+        Self {
+            whole: section.at.clone(),
+            keys: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
+                .map(|key| section.at_of(key)),
+        }
+    }
+
+    /// Where `key` is, or would be.
+    fn at_of(&self, key: &str) -> At {
+        let wanted = self.whole.child(key);
+        let found = self.keys.iter().find(|at| at.key == wanted.key);
+        found.cloned().unwrap_or(wanted)
+    }
+}
+
+/// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
+pub(crate) fn read(
+    mut section: Section<'_>,
+    names: &mut Names,
+    (cluster_mode, bounded): (SyncMode, &BoundedConfig),
+    report: &Report,
+) -> Vec<Written> {
+    let name = unique_name(&mut section, &mut names.rules, report);
+    let by = super::count_by::read(&mut section, report);
+    let scope = super::scope::read(&mut section, names, report);
+    let whom = super::selectors::read(&mut section, names, report);
+
+    let mode = section.value("mode", sync_mode).map(|found| found.value);
+    let modes = (mode.unwrap_or(cluster_mode), bounded);
+    let counts_money = super::token_costs::counts_money(&section);
+    let windows = super::windows::read(&mut section, modes, counts_money, report);
+    let hits = super::hits::read(&mut section, counts_money, report);
+    let (reports, report_period) = section.value_or("report", reported, (false, None));
+    hits.check(windows.as_deref().unwrap_or_default(), report);
+    let options = super::options::read(&mut section, modes.0, hits.sources.clone(), report);
+    super::options::check_limits(
+        &section,
+        (&options, hits.all),
+        windows.as_deref().unwrap_or_default(),
+        report,
+    );
+
+    let overrides = super::overrides::read(&mut section, names, (modes, &hits), report);
+    let places = Places::of(&section);
+    section.finish();
+    let Some((name, windows)) = name.zip(windows) else {
+        return Vec::new();
+    };
+    let hits_by_route = hits.route_costs(&scope, names, report);
+    let rule = Rule {
+        scope,
+        only: super::selectors::released(&whom.only),
+        exempt: super::selectors::released(&whom.exempt),
+        deny: super::selectors::released(&whom.deny),
+        one_of: whom.one_of,
+        count_by: by.count_by,
+        missing: by.missing,
+        ipv4_prefix: by.ipv4_prefix,
+        ipv6_prefix: by.ipv6_prefix,
+
+        mode,
+        hits: hits.all,
+        options,
+
+        ..Rule::new(name, windows.into_iter().map(|found| found.value))
+    };
+    let rule = RuleDefinition {
+        only: whom.only,
+        exempt: whom.exempt,
+        deny: whom.deny,
+        hits_by_route,
+        holds: hits.unheld.is_none(),
+        usage: hits.usage,
+        reports,
+        report_period,
+        ..rule.into()
+    };
+    let mut all: Vec<_> = overrides.into_iter().map(|one| one.of(&rule, report)).collect();
+    if reports
+        && report_period.is_none()
+        && all
+            .iter()
+            .map(|one| &one.rule)
+            .chain([&rule])
+            .all(|it| it.counted_windows().next().is_none())
+    {
+        report.wrong(
+            &places.at_of("report"),
+            "applies only to `windows`",
+            "add `windows`, or name a period in the file, such as `report: month`",
+        );
+    }
+    if reports && modes.0 == SyncMode::Local {
+        report.wrong(
+            &places.at_of("report"),
+            "requires shared counts",
+            "set `mode: gossip` on the rule",
+        );
+    }
+    all.push(Written { rule, places });
+    all
+}
+
+/// Returns whether usage is reported, and the period if `text` names one.
+fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
+    if let Ok(reports) = boolean(text) {
+        return Ok((reports, None));
+    }
+    let period = rule_text(text).map_err(|wrong| Wrong {
+        remedy: "use `true`, `false` or a period, such as `month`".to_owned(),
+        ..wrong
+    });
+    Ok((true, Some(period?)))
+}

@@ -1,0 +1,294 @@
+//! `hits.usage` and `hits.prices`: costs that follow from the token usage of LLM responses.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::Report;
+use crate::schema::section_reader::Section;
+use crate::sections::routes::llm::model_pattern;
+use crate::text::scalars::{Wrong, shown, word, wrong};
+use super::settings::PRICE_MAX;
+use weir_rules::{Money, Price, RuleError, TokenCost};
+
+/// More than the largest providers offer.
+const MODELS_MAX: usize = 10_000;
+
+/// Returns whether `rule` has `hits.usage: cost`, before that is read.
+pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
+    let usage = rule
+        .peek("hits")
+        .and_then(|hits| hits.get("usage")?.node.as_text());
+    usage.is_some_and(|text| is_priced(text) == Ok(true))
+}
+
+/// Extends `read` to amounts in dollars, which are valid if the rule `counts_money`.
+pub(crate) fn in_unit<T>(
+    counts_money: bool,
+    read: impl Fn(&str) -> Result<T, Wrong> + Copy,
+) -> impl Fn(&str) -> Result<T, Wrong> + Copy {
+    move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| wrong(problem, ""))?)
+}
+
+/// Reads both keys of the section `hits`.
+pub(crate) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenCost>> {
+    let is_priced = hits.value("usage", is_priced);
+    let prices = prices(hits.section("prices"), report);
+    if is_priced.as_ref().is_some_and(|found| found.value) {
+        let remedy = "add the prices per million tokens, such as `prices: {MODEL: {input: 2, output: 10}}`";
+        hits.require("prices", remedy);
+        hits.reject_empty("prices", remedy);
+    } else if hits.has("prices") {
+        report.wrong(
+            &hits.at_of("prices"),
+            "requires `usage: cost`",
+            "set `usage: cost`, or remove this key",
+        );
+    }
+    let is_priced = is_priced?.value;
+    hits.require(
+        "all",
+        "set the hits to hold until the response ends, such as the cost of a typical request",
+    );
+    for key in ["response_header", "statuses"]
+        .into_iter()
+        .filter(|key| hits.has(key))
+    {
+        report.wrong(
+            &hits.at_of(key),
+            "cannot be combined with `usage`",
+            "remove one of them",
+        );
+    }
+    Some(Arc::new(if is_priced {
+        TokenCost::Priced(prices)
+    } else {
+        TokenCost::Count
+    }))
+}
+
+fn is_priced(text: &str) -> Result<bool, Wrong> {
+    match word(text) {
+        "tokens" => Ok(false),
+        "cost" => Ok(true),
+        _ => wrong(
+            format!("unknown usage `{}`", shown(text)),
+            "use `tokens` or `cost`",
+        ),
+    }
+}
+
+fn prices(mut section: Section<'_>, report: &Report) -> BTreeMap<String, Price> {
+    let models = section.keys();
+    if models.len() > MODELS_MAX {
+        let problem = format!("too many models ({})", models.len());
+        report.wrong(&section.at, problem, format!("the maximum is {MODELS_MAX}"));
+        return BTreeMap::new();
+    }
+    let read_model = |model| {
+        let mut prices = section.section(model);
+        if model.len() > TokenCost::MODEL_BYTES_MAX
+            || model.is_empty()
+            || model.contains('*') && model_pattern(model).is_err()
+        {
+            let remedy = format!(
+                "write the first 1 to {} bytes of the model's name, with an optional `*` at the end",
+                TokenCost::MODEL_BYTES_MAX
+            );
+            report.wrong(&prices.at, "invalid model prefix", remedy);
+        }
+        prices.require("input", "set the price of a million input tokens");
+        prices.require(
+            "output",
+            "set the price of a million output tokens, or 0 for an embedding model",
+        );
+        let input = prices.value_or("input", price, 0);
+        let price = Price {
+            input,
+            cache_read: prices.value_or("cache_read", price, input),
+            cache_write: prices.value_or("cache_write", price, input),
+            output: prices.value_or("output", price, 0),
+        };
+        prices.finish();
+        (model.to_owned(), price)
+    };
+    models.into_iter().map(read_model).collect()
+}
+
+/// Reads a price as millionths. Up to [`PRICE_MAX`], an `f64` represents six decimal places without loss.
+fn price(text: &str) -> Result<u64, Wrong> {
+    let number = (text.strip_prefix('$').unwrap_or(text))
+        .parse()
+        .ok()
+        .filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
+    let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
+    match millionths.filter(|millionths| Some(in_currency(*millionths)) == number) {
+        Some(millionths) => Ok(millionths),
+        None => wrong(
+            format!("invalid price `{}`", shown(text)),
+            format!(
+                "write the price of a million tokens as a number from 0 to {PRICE_MAX} with up to 6 decimal places, such as `2.5`"
+            ),
+        ),
+    }
+}
+
+fn in_currency(millionths: u64) -> f64 {
+    millionths as f64 / Price::UNIT as f64
+}
+
+/// Returns the values of `usage` and `prices`.
+pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
+    let TokenCost::Priced(prices) = cost else {
+        return ("tokens".into(), Value::Null);
+    };
+    let entry = |(model, price): (&String, &Price)| {
+        let prices = json!({
+            "input": in_currency(price.input),
+            "cache_read": in_currency(price.cache_read),
+            "cache_write": in_currency(price.cache_write),
+            "output": in_currency(price.output),
+        });
+        (model.clone(), prices)
+    };
+    ("cost".into(), prices.iter().map(entry).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+    use weir_rules::{SyncMode, Tokens};
+
+    fn read(hits: &str, more: &str) -> Result<Config, String> {
+        let rule = format!("{{name: r, windows: 1M/day, hits: {{{hits}}}{more}}}");
+        let text = format!("node_id: a\nupstreams: [{{name: u, targets: ['http://a']}}]\nrules: [{rule}]");
+        Config::from_yaml("test", &text).map_err(|errors| errors.to_string())
+    }
+
+    fn priced(prices: &str) -> String {
+        format!("usage: cost, all: 5, prices: {{{prices}}}")
+    }
+
+    #[test]
+    fn prices_are_exact_apply_to_tiers_and_survive_a_round_trip() {
+        let hits = priced("gpt-4.1: {input: 0.075, cache_read: 0.000001, output: 999999.999999}");
+        let config = read(&hits, ", overrides: [{name: t, for: 10.0.0.0/8, windows: 9/day}]").unwrap();
+        let million = Tokens {
+            input: 1_000_000,
+            cache_read: 1_000_000,
+            cache_write: 1_000_000,
+            output: 1_000_000,
+        };
+        for rule in &config.limits.rules {
+            assert_eq!(
+                rule.usage.as_ref().unwrap().hits(&[(String::new(), million)]).0,
+                1_000_000_150_000
+            );
+            assert!(rule.options.hits.is_known_later() && !rule.options.hits.selects_statuses());
+        }
+        assert_eq!(
+            Config::from_yaml("json", &config.to_json().to_string()).unwrap(),
+            config
+        );
+    }
+
+    #[test]
+    fn dollars_are_millionths_and_need_a_rule_that_counts_money() {
+        let load = |usage: &str, [budget, rate, burst, hold, price]: [&str; 5]| {
+            let limits = format!("windows: {budget}/month, rate: {rate}/minute, burst: {burst}");
+            let hits = format!(
+                "{{all: {hold}, by_method: {{PUT: {hold}}}, by_route: {{default: {hold}}}, {}}}",
+                usage.replace("PRICE", price)
+            );
+            let rule = format!(
+                "{{name: r, {limits}, hits: {hits}, overrides: [{{name: t, for: private, {limits}}}]}}"
+            );
+            Config::from_yaml(
+                "test",
+                &format!("node_id: a\nupstreams: [{{name: u, targets: ['http://a']}}]\nrules: [{rule}]"),
+            )
+        };
+        let (cost, dollars) = (
+            "usage: cost, prices: {'a*': {input: PRICE, output: 1}}",
+            ["$200", "$1.5", "$3", "$0.05", "$2"],
+        );
+        let millionths = load(cost, ["200M", "1500000", "3000000", "50000", "2"]).unwrap();
+        assert_eq!(load(cost, dollars).unwrap(), millionths);
+        let errors = load("usage: tokens", dollars).unwrap_err();
+        assert_eq!(
+            errors.to_string().matches("`hits.usage: cost`").count(),
+            9,
+            "{errors}"
+        );
+    }
+
+    #[test]
+    fn nodes_with_different_costs_have_different_digests() {
+        let all = [
+            "usage: tokens, all: 5".to_owned(),
+            priced("a: {input: 1, output: 1}"),
+            priced("a: {input: 1, output: 2}"),
+        ];
+        let [a, b, c] = all.map(|hits| read(&hits, "").unwrap().digest());
+        assert!(a != b && b != c && a != c);
+    }
+
+    #[test]
+    fn bounded_mode_is_rejected_at_startup_and_at_runtime() {
+        let hits = "usage: tokens, all: 5";
+        assert!(
+            read(hits, ", mode: bounded")
+                .unwrap_err()
+                .contains("known only after")
+        );
+        let config = read(hits, "").unwrap();
+        assert!(config.objection_to(SyncMode::Bounded).is_some());
+        let set = |limit: &str| {
+            config.check_windows_of(&config.limits.rules[0], &[limit.to_owned()], SyncMode::Gossip)
+        };
+        assert!(set("5/day").is_ok() && set("4/day").is_err());
+    }
+
+    #[test]
+    fn each_mistake_is_reported_at_its_key() {
+        for (hits, expected) in [
+            ("usage: tokens".to_owned(), "hits.all: missing"),
+            (
+                "usage: money, all: 1".to_owned(),
+                "hits.usage: unknown usage `money`",
+            ),
+            ("usage: cost, all: 1".to_owned(), "hits.prices: missing"),
+            (priced(""), "hits.prices: must not be empty"),
+            (
+                "usage: tokens, all: 1, prices: {}".to_owned(),
+                "hits.prices: requires `usage: cost`",
+            ),
+            (
+                "usage: tokens, all: 1, statuses: 2xx".to_owned(),
+                "hits.statuses: cannot be combined",
+            ),
+            (
+                "usage: tokens, all: 1, response_header: a".to_owned(),
+                "hits.response_header: cannot be combined",
+            ),
+            (priced("a: {input: 1}"), "hits.prices.a.output: missing"),
+            (priced("'a-*-b': {input: 1, output: 1}"), "invalid model prefix"),
+            (
+                priced("a: {input: 2$, output: 1}"),
+                "hits.prices.a.input: invalid price",
+            ),
+            (
+                priced("a: {input: 1.5e-7, output: 1}"),
+                "hits.prices.a.input: invalid price",
+            ),
+            (
+                priced("a: {input: NaN, output: 1}"),
+                "hits.prices.a.input: invalid price",
+            ),
+        ] {
+            let errors = read(&hits, "").unwrap_err();
+            assert!(errors.contains(expected), "{hits}: {errors}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The section `admin`: the listener of the admin API.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde_json::json;
+
+use crate::Redacted;
+use crate::diagnostics::error::Report;
+use crate::schema::forms::{ADDRESS, SECRET};
+use crate::schema::section_reader::{Found, Section};
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::Text;
+use crate::text::scalars::{secret, socket_addr};
+use super::listeners::{ListenerConfig, clash};
+
+/// The admin API's listener.
+#[derive(Clone, PartialEq, Eq)]
+pub struct AdminConfig {
+    /// Loopback by default; any other address needs a token.
+    pub listen: SocketAddr,
+    /// Bearer token; required on every `/v1/` request when set.
+    pub token: Option<String>,
+}
+
+impl fmt::Debug for AdminConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdminConfig")
+            .field("listen", &self.listen)
+            .field("token", &Redacted(self.token.is_some()))
+            .finish()
+    }
+}
+
+static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
+    .means("Admin API address. Requires `token` unless loopback.")
+    // Next to the client port; loopback, since the admin API can switch the whole cluster's mode.
+    .or("127.0.0.1:8001")
+    .flag("--admin", "ADDR:PORT")
+    .help("Admin API address; requires --admin-token unless it is a loopback address")
+    .value(|config| json!(config.admin.listen))
+    .read_by(socket_addr);
+
+static TOKEN: Setting<String> = key("token", Text(&SECRET))
+    .means("Bearer token for `/v1/`. Prefer the variable: other users can read process arguments.")
+    .flag("--admin-token", "TOKEN")
+    .help(
+        "Bearer token for the admin API. Prefer the environment variable: other users can read process \
+         arguments",
+    )
+    .value(|config| json!(config.admin.token))
+    .read_by(secret);
+
+pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
+
+/// Reads the section. Clients connect to what `listen` has.
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    listen: &[Found<ListenerConfig>],
+    report: &Report,
+) -> AdminConfig {
+    let mut section = root.section("admin");
+    let address = section.find(&LISTEN);
+    let token = section.find(&TOKEN);
+    if let Some(address) = &address
+        && !address.value.ip().is_loopback()
+        && !section.has("token")
+    {
+        report.wrong(
+            &address.at,
+            format!(
+                "the admin API listens on non-loopback address `{}` without a token",
+                address.value
+            ),
+            "set `admin.token` (WEIR_ADMIN_TOKEN), or listen on 127.0.0.1",
+        );
+    }
+    let value = address
+        .as_ref()
+        .map_or_else(|| LISTEN.default(), |found| found.value);
+    if let Some(client) = listen.iter().find(|found| clash(found.value.address, value)) {
+        let at = address.as_ref().map_or(&client.at, |found| &found.at);
+        report.wrong(
+            at,
+            format!("the proxy and the admin API both listen on port {}", value.port()),
+            "use different ports",
+        );
+    }
+    section.finish();
+    AdminConfig {
+        listen: value,
+        token: token.map(|found| found.value),
+    }
+}

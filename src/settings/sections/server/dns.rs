@@ -1,0 +1,78 @@
+//! The section `dns`: how names of upstreams are looked up.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::diagnostics::error::{At, Report};
+use crate::operations::json::text;
+use crate::schema::forms::ADDRESS;
+use crate::schema::section_reader::Section;
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
+use crate::text::scalars::socket_addr;
+
+/// How names are looked up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DnsConfig {
+    /// Name servers; empty: the system's.
+    pub servers: Vec<SocketAddr>,
+    /// Shortest time between two lookups of a name, whatever its TTL.
+    pub ttl_min: Duration,
+    /// Longest.
+    pub ttl_max: Duration,
+    /// Whether SRV records say at which ports servers are.
+    pub srv: bool,
+}
+
+impl DnsConfig {
+    /// The shortest time is longer than the longest.
+    pub(crate) fn check(&self, at: &At, report: &Report) {
+        if self.ttl_min > self.ttl_max {
+            let problem = "`ttl_min` is greater than `ttl_max`";
+            report.wrong(&at.child("dns"), problem, "lower `ttl_min` or raise `ttl_max`");
+        }
+    }
+}
+
+static SERVERS: Setting<SocketAddr> = key("servers", List(&Text(&ADDRESS)))
+    .means("DNS servers.")
+    .or_else("system resolvers")
+    .value(|config| json!(config.dns.servers))
+    .read_by(socket_addr);
+
+static TTL_MIN: Setting<Duration> = key("ttl_min", Between("100ms", "1day"))
+    .means("Minimum DNS refresh interval.")
+    // Spares name servers when a record says 0.
+    .or("5s")
+    .value(|config| text(config.dns.ttl_min).into())
+    .typed();
+
+static TTL_MAX: Setting<Duration> = key("ttl_max", Between("100ms", "1day"))
+    .means("Maximum DNS refresh interval.")
+    // Records of a day must not keep a moved server's old address for a day.
+    .or("5m")
+    .value(|config| text(config.dns.ttl_max).into())
+    .typed();
+
+static SRV: Setting<bool> = key("srv", Boolean)
+    .means("Use addresses and ports from SRV records, if present.")
+    .or("false")
+    .value(|config| json!(config.dns.srv))
+    .typed();
+
+pub(crate) static DNS: Settings = section("dns", &[SERVERS.key, TTL_MIN.key, TTL_MAX.key, SRV.key]);
+
+/// Reads the section.
+pub(crate) fn read(root: &mut Section<'_>) -> DnsConfig {
+    let mut section = root.section("dns");
+    let dns = DnsConfig {
+        servers: section.list(&SERVERS),
+        ttl_min: section.read(&TTL_MIN),
+        ttl_max: section.read(&TTL_MAX),
+        srv: section.read(&SRV),
+    };
+    section.finish();
+    dns
+}

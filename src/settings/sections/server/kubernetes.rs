@@ -1,0 +1,415 @@
+//! The `kubernetes` section: settings of the controller and of the Services that it creates.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use ipnet::IpNet;
+use serde_json::json;
+
+use crate::diagnostics::error::{Report, did_you_mean};
+use crate::schema::forms::{ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT, SHARED_HOST};
+use crate::schema::section_reader::Section;
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, ByName, Keys, List, Text, Words};
+use crate::sections::syntax::{network, path};
+use crate::text::scalars::{Wrong, shown, wrong};
+
+/// Longest value of a label, and longest name of a namespace.
+const LABEL_BYTES_MAX: usize = 63;
+/// Longest annotation that is given to Services.
+const ANNOTATION_BYTES_MAX: usize = 4096;
+
+/// The settings of the Kubernetes controller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KubernetesConfig {
+    /// Whether the controller runs.
+    pub enabled: bool,
+    /// The `controllerName` of the classes whose Gateways are this node's.
+    pub controller: String,
+    /// Other controllers whose objects are this node's as well: `kong`, `nginx`.
+    pub take_over: Vec<String>,
+    /// The name of this installation within its namespace.
+    pub instance: String,
+    /// The namespaces to watch; all if empty.
+    pub namespaces: Vec<String>,
+    /// Whether statuses, Events and Services are written.
+    pub writes: bool,
+    /// Whether statuses are left to another controller.
+    pub trial: bool,
+    /// Whether routes may lead to Services of type `ExternalName`.
+    pub external_names: bool,
+    /// `NAMESPACE/NAME` of the ConfigMap of ingress-nginx, if it must exist.
+    pub nginx_config_map: Option<String>,
+    /// `NAMESPACE/NAME` of the TLS Secret for Ingress hosts without their own.
+    pub default_certificate: Option<String>,
+    /// The file that keeps the objects for a start without the API server.
+    pub copy: Option<PathBuf>,
+    /// The labels that the pods of this installation have, and no others.
+    pub pod_labels: BTreeMap<String, String>,
+    /// The Services of Gateways.
+    pub service: GatewayServiceConfig,
+}
+
+/// The settings of the Gateways' Services.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GatewayServiceConfig {
+    /// Their `type`.
+    pub kind: String,
+    /// Their `externalTrafficPolicy`.
+    pub external_traffic_policy: String,
+    /// Their `loadBalancerClass`.
+    pub load_balancer_class: Option<String>,
+    /// Their `loadBalancerSourceRanges`.
+    pub source_ranges: Vec<IpNet>,
+    /// Their annotations.
+    pub annotations: BTreeMap<String, String>,
+}
+
+/// The isolation between namespaces.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TenancyConfig {
+    /// Whether only the namespace with the oldest route for a host may use it.
+    pub exclusive_hosts: bool,
+    /// The hosts on which namespaces are not isolated from each other.
+    pub shared_hosts: Vec<String>,
+    /// The annotation and label keys that a Gateway may set on its Service.
+    pub gateway_keys: Vec<String>,
+}
+
+static ENABLED: Setting<bool> = key("enabled", Boolean)
+    .means("Load [Gateway API and Ingress resources](gateway-api.md) in addition to the file.")
+    .or("false")
+    .flag("--kubernetes", "BOOL")
+    .help(
+        "Load Gateway API and Ingress resources from the Kubernetes cluster (in-cluster configuration or \
+         KUBECONFIG)",
+    )
+    .value(|config| json!(config.kubernetes.enabled))
+    .typed();
+
+static CONTROLLER_NAME: Setting<String> = key("controller", Text(&CONTROLLER))
+    .means("GatewayClass `controllerName` to handle.")
+    .or("weir-gateway.github.io/gateway")
+    .value(|config| json!(config.kubernetes.controller))
+    .read_by(controller);
+
+static TAKE_OVER: Setting<String> = key("take_over", List(&Words(&["kong", "nginx"])))
+    .means(
+        "Also handle Kong's Gateways, Ingresses and consumers, or ingress-nginx's Ingresses. Stop that \
+         controller, enable `trial` or disable `writes`.",
+    )
+    .flag("--kubernetes-take-over", "CONTROLLER")
+    .help("Also handle the resources of another controller: kong, nginx; repeatable")
+    .value(|config| json!(config.kubernetes.take_over))
+    .read_by(|text| word_of(text, &["kong", "nginx"]));
+
+static INSTANCE: Setting<String> = key("instance", Text(&LABEL))
+    .means(
+        "Installation name, unique per namespace. Labels created resources and names the leader election \
+         Lease.",
+    )
+    .or("weir")
+    .value(|config| json!(config.kubernetes.instance))
+    .read_by(label);
+
+static NAMESPACES: Setting<String> = key("namespaces", List(&Text(&NAMESPACE)))
+    .means("Namespaces to watch. Others need no RBAC permissions.")
+    .or_else("all")
+    .value(|config| json!(config.kubernetes.namespaces))
+    .read_by(namespace);
+
+static WRITES: Setting<bool> = key("writes", Boolean)
+    .means(
+        "Write resource status, Events and Gateway Services. If disabled, the pod writes nothing to Kubernetes.",
+    )
+    .or("true")
+    .value(|config| json!(config.kubernetes.writes))
+    .typed();
+
+static TRIAL: Setting<bool> = key("trial", Boolean)
+    .means("Evaluate Weir alongside another controller: create Services (by default load balancers) and Events, but write no status. Requires `writes`.")
+    .or("false")
+    .value(|config| json!(config.kubernetes.trial))
+    .typed();
+
+static NGINX_CONFIG_MAP: Setting<String> = key("nginx_config_map", Text(&OBJECT))
+    .means("[ConfigMap of ingress-nginx](from-ingress-nginx.md#controller-configmap). If set but missing, its Ingresses return 503.")
+    .or_else("`ingress-nginx/ingress-nginx-controller`, if present")
+    .value(|config| json!(config.kubernetes.nginx_config_map))
+    .read_by(object);
+
+static DEFAULT_CERTIFICATE: Setting<String> = key("default_certificate", Text(&OBJECT))
+    .means("TLS Secret for Ingress hosts without their own, like `--default-ssl-certificate`.")
+    .value(|config| json!(config.kubernetes.default_certificate))
+    .read_by(object);
+
+static EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
+    .means("Allow ExternalName Services as backends. Anyone who can create a Service and a route can then reach any host that Weir can, including its admin API.")
+    .or("false")
+    .value(|config| json!(config.kubernetes.external_names))
+    .typed();
+
+static EXCLUSIVE_HOSTS: Setting<bool> = key("exclusive_hosts", Boolean)
+    .means("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](tenants.md#hosts).")
+    .or("false")
+    .value(|config| json!(config.tenancy.exclusive_hosts))
+    .typed();
+
+static SHARED_HOSTS: Setting<String> = key("shared_hosts", List(&Text(&SHARED_HOST)))
+    .means("Hosts on which namespaces trust each other, so that their Ingresses merge as in ingress-nginx.")
+    .value(|config| json!(config.tenancy.shared_hosts))
+    .read_by(shared_host);
+
+static GATEWAY_KEYS: Setting<String> = key("gateway_keys", List(&Text(&KEY_PATTERN)))
+    .means("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
+    .or_else("all but those in `annotations`")
+    .value(|config| json!(Some(&config.tenancy.gateway_keys).filter(|keys| !keys.is_empty())))
+    .read_by(key_pattern);
+
+static COPY: Setting<PathBuf> = key("copy", Text(&FILE))
+    .means(
+        "Resource cache for starting during an API server outage. Contains Secrets: use a memory-backed \
+         volume.",
+    )
+    .flag("--kubernetes-copy", "FILE")
+    .help("Resource cache file for starting while the Kubernetes API server is unavailable; contains Secrets")
+    .value(|config| json!(config.kubernetes.copy))
+    .read_by(path);
+
+static TYPE: Setting<String> = key("type", Words(&["LoadBalancer", "NodePort", "ClusterIP"]))
+    .means("Service type.")
+    .or("LoadBalancer")
+    .value(|config| json!(config.kubernetes.service.kind))
+    .read_by(|text| word_of(text, &["LoadBalancer", "NodePort", "ClusterIP"]));
+
+static EXTERNAL_TRAFFIC_POLICY: Setting<String> =
+    key("external_traffic_policy", Words(&["Local", "Cluster"]))
+        .means("`Local` preserves client IP addresses for rate limiting.")
+        .or("Local")
+        .value(|config| json!(config.kubernetes.service.external_traffic_policy))
+        .read_by(|text| word_of(text, &["Local", "Cluster"]));
+
+static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&LABEL_KEY))
+    .means("`loadBalancerClass`.")
+    .or_else("cluster default")
+    .value(|config| json!(config.kubernetes.service.load_balancer_class))
+    .read_by(label_key);
+
+static SOURCE_RANGES: Setting<IpNet> = key("source_ranges", List(&Text(&NETWORK)))
+    .means("`loadBalancerSourceRanges`.")
+    .or_else("all")
+    .value(|config| json!(config.kubernetes.service.source_ranges))
+    .read_by(network);
+
+static SERVICE: Settings = section(
+    "gateway_service",
+    &[
+        TYPE.key,
+        EXTERNAL_TRAFFIC_POLICY.key,
+        LOAD_BALANCER_CLASS.key,
+        SOURCE_RANGES.key,
+        GATEWAY_KEYS.key,
+        key("annotations", ByName(&Text(&ANNOTATION)))
+            .means("Service annotations.")
+            .value(|config| json!(config.kubernetes.service.annotations)),
+    ],
+);
+
+pub(crate) static KUBERNETES: Settings = section(
+    "kubernetes",
+    &[
+        ENABLED.key,
+        CONTROLLER_NAME.key,
+        TAKE_OVER.key,
+        INSTANCE.key,
+        NAMESPACES.key,
+        WRITES.key,
+        TRIAL.key,
+        EXTERNAL_NAMES.key,
+        EXCLUSIVE_HOSTS.key,
+        SHARED_HOSTS.key,
+        NGINX_CONFIG_MAP.key,
+        DEFAULT_CERTIFICATE.key,
+        COPY.key,
+        key("pod_labels", ByName(&Text(&LABEL)))
+            .means("Selector of Gateway Services. Must match only this installation's pods.")
+            .or_else("`app.kubernetes.io/name: weir`")
+            .value(|config| json!(config.kubernetes.pod_labels)),
+        key("service", Keys(&SERVICE)).means("Services created for Gateways."),
+    ],
+);
+
+/// Reads the section.
+pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (KubernetesConfig, TenancyConfig) {
+    let mut section = root.section("kubernetes");
+    let mut pod_labels = texts(&mut section, "pod_labels", label, report);
+    if pod_labels.is_empty() {
+        pod_labels.insert("app.kubernetes.io/name".to_owned(), "weir".to_owned());
+    }
+    let mut service = section.section("service");
+    let config = KubernetesConfig {
+        enabled: section.read(&ENABLED),
+        controller: section.read(&CONTROLLER_NAME),
+        take_over: section.list(&TAKE_OVER),
+        instance: section.read(&INSTANCE),
+        namespaces: section.list(&NAMESPACES),
+        writes: section.read(&WRITES),
+        trial: section.read(&TRIAL),
+        external_names: section.read(&EXTERNAL_NAMES),
+        nginx_config_map: section.find(&NGINX_CONFIG_MAP).map(|found| found.value),
+        default_certificate: section.find(&DEFAULT_CERTIFICATE).map(|found| found.value),
+        copy: section.find(&COPY).map(|found| found.value),
+        pod_labels,
+        service: GatewayServiceConfig {
+            kind: service.read(&TYPE),
+            external_traffic_policy: service.read(&EXTERNAL_TRAFFIC_POLICY),
+            load_balancer_class: service.find(&LOAD_BALANCER_CLASS).map(|found| found.value),
+            source_ranges: service.list(&SOURCE_RANGES),
+            annotations: texts(&mut service, "annotations", annotation, report),
+        },
+    };
+    let tenancy = TenancyConfig {
+        exclusive_hosts: section.read(&EXCLUSIVE_HOSTS),
+        shared_hosts: section.list(&SHARED_HOSTS),
+        gateway_keys: service.list(&GATEWAY_KEYS),
+    };
+    if config.enabled {
+        // The Helm chart writes `namespaces: []` for all namespaces.
+        section.reject_null(&["namespaces"]);
+        service.reject_empty(
+            "gateway_keys",
+            "add a key; without this setting, Gateways may set any key",
+        );
+        service.reject_null(&["source_ranges"]);
+    }
+    service.finish();
+    section.finish();
+    (config, tenancy)
+}
+
+/// Reads a map of labels or annotations.
+fn texts(
+    section: &mut Section<'_>,
+    key: &'static str,
+    read: fn(&str) -> Result<String, Wrong>,
+    report: &Report,
+) -> BTreeMap<String, String> {
+    let mut section = section.section(key);
+    let mut texts = BTreeMap::new();
+    for name in section.keys() {
+        let at = section.at_of(name);
+        let value = section.value(name, read);
+        match label_key(name) {
+            Ok(name) => texts.extend(value.map(|found| (name, found.value))),
+            Err(Wrong { problem, remedy }) => report.wrong(&at, problem, remedy),
+        }
+    }
+    texts
+}
+
+fn word_of(text: &str, words: &[&str]) -> Result<String, Wrong> {
+    if words.contains(&text) {
+        return Ok(text.to_owned());
+    }
+    let mut remedy = did_you_mean(text, words.iter().copied());
+    if remedy.is_empty() {
+        remedy = format!("use {}", words.join(" or "));
+    }
+    wrong(format!("invalid value `{}`", shown(text)), remedy)
+}
+
+/// Whether `text` is made of letters, digits and what `others` has, and begins and ends with a letter or digit.
+fn is_word(text: &str, others: &[u8]) -> bool {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric();
+    text.bytes().all(|byte| is_plain(&byte) || others.contains(&byte))
+        && text.as_bytes().first().is_some_and(is_plain)
+        && text.as_bytes().last().is_some_and(is_plain)
+}
+
+fn label(text: &str) -> Result<String, Wrong> {
+    if text.len() <= LABEL_BYTES_MAX && is_word(text, b"-_.") {
+        return Ok(text.to_owned());
+    }
+    let remedy =
+        "use at most 63 letters, digits, `-`, `_` or `.`, starting and ending with a letter or digit";
+    wrong(format!("invalid label value `{}`", shown(text)), remedy)
+}
+
+/// The key of a label or annotation: a name, before which a domain may stand.
+fn label_key(text: &str) -> Result<String, Wrong> {
+    let (domain, name) = text.rsplit_once('/').unwrap_or(("a", text));
+    if domain.len() <= 253 && is_word(domain, b"-.") && name.len() <= LABEL_BYTES_MAX && is_word(name, b"-_.")
+    {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use NAME or DOMAIN/NAME, such as `app.kubernetes.io/name`";
+    wrong(format!("invalid label key `{}`", shown(text)), remedy)
+}
+
+/// An annotation or label key, or the start of one before a `*`.
+fn key_pattern(text: &str) -> Result<String, Wrong> {
+    let example = text
+        .strip_suffix('*')
+        .map_or(text.to_owned(), |start| format!("{start}a"));
+    if label_key(&example).is_ok() {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use a key or its start, such as `external-dns.alpha.kubernetes.io/*`";
+    wrong(format!("invalid key `{}`", shown(text)), remedy)
+}
+
+fn shared_host(text: &str) -> Result<String, Wrong> {
+    let name = text.strip_prefix("*.").unwrap_or(text);
+    let is_label = |label: &str| label.len() <= LABEL_BYTES_MAX && is_word(label, b"-");
+    let is_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if text == "*" || (name.len() <= 253 && !is_address && name.split('.').all(is_label)) {
+        return Ok(text.to_owned());
+    }
+    wrong(
+        format!("invalid host `{}`", shown(text)),
+        "use NAME, `*.NAME` or `*`",
+    )
+}
+
+fn namespace(text: &str) -> Result<String, Wrong> {
+    let is_lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
+    if text.len() <= LABEL_BYTES_MAX && is_lower && is_word(text, b"-") {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use at most 63 lowercase letters, digits or `-`";
+    wrong(format!("invalid namespace `{}`", shown(text)), remedy)
+}
+
+fn object(text: &str) -> Result<String, Wrong> {
+    let is_name = |name: &str| name.len() <= 253 && is_word(name, b"-.") && name == name.to_ascii_lowercase();
+    match text.split_once('/') {
+        Some((space, name)) if namespace(space).is_ok() && is_name(name) => Ok(text.to_owned()),
+        _ => wrong(
+            format!("invalid object reference `{}`", shown(text)),
+            "use NAMESPACE/NAME",
+        ),
+    }
+}
+
+fn controller(text: &str) -> Result<String, Wrong> {
+    let parts = text.split_once('/').filter(|_| text.len() <= 253);
+    let is_right = parts.is_some_and(|(domain, path)| {
+        is_word(domain, b"-.") && !path.is_empty() && path.bytes().all(|byte| byte.is_ascii_graphic())
+    });
+    if is_right {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use DOMAIN/PATH, such as `example.com/gateway`";
+    wrong(format!("invalid controller name `{}`", shown(text)), remedy)
+}
+
+fn annotation(text: &str) -> Result<String, Wrong> {
+    if text.len() <= ANNOTATION_BYTES_MAX {
+        return Ok(text.to_owned());
+    }
+    wrong(
+        "the annotation is too long",
+        format!("use at most {ANNOTATION_BYTES_MAX} bytes"),
+    )
+}

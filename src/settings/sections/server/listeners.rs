@@ -1,0 +1,464 @@
+//! The setting `listen`: where clients connect, with TLS and the PROXY protocol.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
+use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
+use crate::schema::section_reader::{Element, Found, Section};
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{Boolean, Either, Keys, List, ListOfKeys, Text, Words};
+use crate::sections::syntax::{pem, is_host_name};
+use crate::sections::traffic::note_name;
+use crate::text::scalars::{Wrong, shown, socket_addr, wrong};
+use super::proxy::ProxyConfig;
+use weir_auth::pem::PemSource;
+
+/// Longest name: that of a host, so that names can be made of such.
+const NAME_BYTES_MAX: usize = 253;
+
+/// One address that clients connect to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerConfig {
+    /// The unique name by which routes refer to it.
+    pub name: Option<String>,
+    /// The address; port 0 lets the system choose.
+    pub address: SocketAddr,
+    /// The TLS settings; without them, connections are plaintext.
+    pub tls: Option<TlsConfig>,
+    /// Whether every connection begins with a PROXY protocol header, which names the client. Only trusted proxies may
+    /// connect then.
+    pub proxy_protocol: bool,
+}
+
+/// TLS of one listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsConfig {
+    /// At least one; the first is for clients that ask for no name or an unknown one.
+    pub certificates: Vec<CertificateConfig>,
+    /// The oldest version that is spoken.
+    pub min_version: TlsVersion,
+    /// Whether and how clients prove who they are (mutual TLS).
+    pub client_auth: Option<ClientAuthConfig>,
+}
+
+/// A certificate and its key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct CertificateConfig {
+    /// The file with the certificate, followed by its chain; or its PEM, as [`PemSource`] tells.
+    pub cert: PathBuf,
+    /// The same of its private key.
+    pub key: PathBuf,
+    /// The names that it is served for, in lower case, `*.` for any one label; empty: those that it says itself.
+    pub hosts: Vec<String>,
+}
+
+/// A version of TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TlsVersion {
+    /// TLS 1.2 (RFC 5246).
+    Tls12,
+    /// TLS 1.3 (RFC 8446).
+    Tls13,
+}
+
+/// The verification of client certificates.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClientAuthConfig {
+    /// The same of the authorities whose certificates are accepted.
+    pub ca: PathBuf,
+    /// Whether a client may come without one.
+    pub mode: ClientAuth,
+    /// Whether upstreams are told of the certificate, by `X-Forwarded-Client-Cert`.
+    pub forward: bool,
+}
+
+/// Whether a client may come without a certificate. One that is shown has to be valid in any case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// It may not.
+    Required,
+    /// It may.
+    Optional,
+}
+
+impl fmt::Debug for CertificateConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CertificateConfig")
+            .field("cert", &PemSource::from(&*self.cert))
+            .field("key", &PemSource::from(&*self.key))
+            .field("hosts", &self.hosts)
+            .finish()
+    }
+}
+
+impl fmt::Debug for ClientAuthConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientAuthConfig")
+            .field("ca", &PemSource::from(&*self.ca))
+            .field("mode", &self.mode)
+            .field("forward", &self.forward)
+            .finish()
+    }
+}
+
+impl From<SocketAddr> for ListenerConfig {
+    /// A plain listener.
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            name: None,
+            address,
+            tls: None,
+            proxy_protocol: false,
+        }
+    }
+}
+
+pub(crate) static LISTEN: Setting<SocketAddr> = key(
+    "listen",
+    List(&Either(&[Text(&ADDRESS), Keys(&LISTENER)])),
+)
+.means("Proxy listeners. Port 0 picks a free port. Use a section for TLS, PROXY protocol or forward auth.")
+// Loopback until told otherwise: a gateway that was only tried out must not be reachable.
+.or("127.0.0.1:8000")
+.flag("--listen", "ADDR:PORT")
+.help("Address to accept client connections on; repeatable")
+.value(|config| {
+    let is_auth = |index| config.downstream.forward_auth.contains(&index);
+    let listeners = config.listen.iter().enumerate();
+    listeners
+        .map(|(index, one)| one.to_json(is_auth(index)))
+        .collect()
+})
+.read_by(socket_addr);
+
+static PROXY_PROTOCOL: Setting<bool> = key("proxy_protocol", Boolean)
+    .means(
+        "Require a [PROXY protocol](client-ip.md#proxy-protocol) header from a trusted proxy; close other \
+         connections.",
+    )
+    .or("false")
+    .typed();
+
+static FORWARD_AUTH: Setting<bool> = key("forward_auth", Boolean)
+    .means(
+        "[Decide the requests of a trusted proxy](keep-your-proxy.md), and respond with 200 instead of forwarding.",
+    )
+    .or("false")
+    .typed();
+
+static LISTENER: Settings = section(
+    "listener",
+    &[
+        key("address", Text(&ADDRESS)).means("Bind address.").required(),
+        key("name", Text(&LISTENER_NAME)).means("Unique name for `routes[].listeners`."),
+        key("tls", Keys(&SECURE)).means("[TLS termination](tls.md)."),
+        PROXY_PROTOCOL.key,
+        FORWARD_AUTH.key,
+    ],
+);
+
+static FORWARD_CLIENT_CERT: Setting<bool> = key("forward_client_cert", Boolean)
+    .means("Send `X-Forwarded-Client-Cert` upstream.")
+    .or("false")
+    .typed();
+
+static SECURE: Settings = section(
+    "tls",
+    &[
+        key("certificates", ListOfKeys(&CERTIFICATE))
+            .means("Server certificates, selected by SNI. The first is the default.")
+            .required(),
+        key("min_version", Words(&["1.2", "1.3"]))
+            .means("Minimum TLS version.")
+            .or("1.2"),
+        key("client_ca", Text(&PEM)).means("CA bundle for client certificates. Enables mTLS."),
+        key("client_auth", Words(&["required", "optional"]))
+            .means("Whether mTLS requires a client certificate.")
+            .or("required"),
+        FORWARD_CLIENT_CERT.key,
+    ],
+);
+
+static CERTIFICATE: Settings = section(
+    "certificate",
+    &[
+        key("cert", Text(&PEM))
+            .means("Certificate chain, up to 1 MiB and 16 certificates.")
+            .required(),
+        key("key", Text(&PEM)).means("Private key.").required(),
+        key("hosts", List(&Text(&SERVED_HOST)))
+            .means("SNI names; `*.` matches one label.")
+            .or_else("certificate's DNS names"),
+    ],
+);
+
+/// Reads `listen`: addresses, and sections that say more than an address. Notes the names of listeners among `names`. The list
+/// may be empty if a program generated it, so that its [`Origin`] is `Nowhere`. Also returns the indices of
+/// those with `forward_auth`.
+pub(crate) fn read(
+    root: &mut Section<'_>,
+    names: &mut HashMap<String, At>,
+    report: &Report,
+) -> (Vec<Found<ListenerConfig>>, Vec<usize>) {
+    let Some(elements) = root.values_or_sections(LISTEN.key.name, |text| LISTEN.parse(text)) else {
+        let at = At {
+            origin: Origin::Nowhere,
+            key: "listen".into(),
+        };
+        let value = LISTEN.default().into();
+        return (vec![Found { value, at }], Vec::new());
+    };
+    // Whoever writes that there is none has forgotten something. A program may have to wait until there is one.
+    if root.at_of("listen").origin != Origin::Nowhere {
+        root.require_elements("listen", "add an address, such as `127.0.0.1:8000`");
+    }
+    let mut listeners: Vec<Found<ListenerConfig>> = Vec::new();
+    let mut forward_auth = Vec::new();
+    for element in elements {
+        let found = match element {
+            Element::Value(Found { value, at }) => Some(Found {
+                value: value.into(),
+                at,
+            }),
+            Element::Section(mut section) => {
+                let is_auth = section.read(&FORWARD_AUTH);
+                let found = listener(section, names, report);
+                forward_auth.extend((is_auth && found.is_some()).then_some(listeners.len()));
+                found
+            }
+        };
+        let Some(found) = found else { continue };
+        let address = found.value.address;
+        if listeners.iter().any(|other| clash(other.value.address, address)) {
+            report.wrong(
+                &found.at,
+                format!("duplicate listener address `{address}`"),
+                "remove one of them",
+            );
+        }
+        listeners.push(found);
+    }
+    (listeners, forward_auth)
+}
+
+/// Whether two listeners cannot both have their address.
+#[must_use]
+pub fn clash(a: SocketAddr, b: SocketAddr) -> bool {
+    let same_ip = a.ip().to_canonical() == b.ip().to_canonical();
+    let same_host = same_ip || a.ip().is_unspecified() || b.ip().is_unspecified();
+    a.port() != 0 && a.port() == b.port() && same_host
+}
+
+/// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
+pub(crate) fn check_trust(
+    listeners: &[Found<ListenerConfig>],
+    forward_auth: &[usize],
+    proxy: &ProxyConfig,
+    report: &Report,
+) {
+    for (index, found) in listeners.iter().enumerate() {
+        let feature = match (found.value.proxy_protocol, forward_auth.contains(&index)) {
+            (false, false) => continue,
+            (true, false) => "PROXY protocol",
+            (false, true) => "`forward_auth`",
+            (true, true) => {
+                let problem =
+                    "`forward_auth` takes the client address from a header, not from the PROXY protocol";
+                report.wrong(&found.at, problem, "remove `proxy_protocol`");
+                continue;
+            }
+        };
+        if proxy.trusted_proxies.is_empty() {
+            report.wrong(
+                &found.at,
+                format!("{feature} requires trusted proxies, but none are configured"),
+                "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener",
+            );
+        }
+    }
+}
+
+/// Reads the name of a listener: 1 to 253 ASCII letters, digits, `-`, `_` and `.`.
+pub(crate) fn listener_name(text: &str) -> Result<String, Wrong> {
+    let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            format!("invalid listener name `{}`", shown(text)),
+            format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
+        )
+    }
+}
+
+fn listener(
+    mut section: Section<'_>,
+    names: &mut HashMap<String, At>,
+    report: &Report,
+) -> Option<Found<ListenerConfig>> {
+    let name = section.value("name", listener_name);
+    let name = name.and_then(|found| note_name(found, names, report));
+    section.require("address", "set an address, such as `0.0.0.0:8443`");
+    let address = section.value("address", socket_addr);
+    let tls = if section.has("tls") {
+        Some(tls(section.section("tls"), report))
+    } else {
+        section.expect_key("tls");
+        None
+    };
+    let proxy_protocol = section.read(&PROXY_PROTOCOL);
+    section.finish();
+    let Found { value: address, at } = address?;
+    Some(Found {
+        value: ListenerConfig {
+            name,
+            address,
+            tls: match tls {
+                Some(tls) => Some(tls?),
+                None => None,
+            },
+            proxy_protocol,
+        },
+        at,
+    })
+}
+
+fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
+    section.require_elements(
+        "certificates",
+        "add at least one certificate, with `cert` and `key`",
+    );
+    let certificates = section.sections_up_to("certificates", crate::maxima::CERTIFICATES);
+    let written = certificates.len();
+    let certificates: Vec<_> = certificates.filter_map(certificate).collect();
+    let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);
+    let ca = section.value("client_ca", pem);
+    let mode = section.value("client_auth", client_auth);
+    let forward = section.find(&FORWARD_CLIENT_CERT);
+    if ca.is_none() && !section.has("client_ca") {
+        let without = "client certificates cannot be verified without `client_ca`";
+        let places = [
+            mode.as_ref().map(|found| &found.at),
+            forward.as_ref().map(|found| &found.at),
+        ];
+        for at in places.into_iter().flatten() {
+            report.wrong(at, without, "set `client_ca` to a CA bundle");
+        }
+    }
+    section.finish();
+    let complete = !certificates.is_empty() && certificates.len() == written;
+    complete.then(|| TlsConfig {
+        certificates,
+        min_version,
+        client_auth: ca.map(|ca| ClientAuthConfig {
+            ca: ca.value,
+            mode: mode.map_or(ClientAuth::Required, |found| found.value),
+            forward: forward.is_some_and(|found| found.value),
+        }),
+    })
+}
+
+fn certificate(mut section: Section<'_>) -> Option<CertificateConfig> {
+    section.require("cert", "set it to a PEM file with the certificate chain");
+    section.require("key", "set it to a PEM file with the private key");
+    let cert = section.value("cert", pem);
+    let key = section.value("key", pem);
+    let hosts = section.values("hosts", certificate_host);
+    section.finish();
+    Some(CertificateConfig {
+        cert: cert?.value,
+        key: key?.value,
+        hosts: hosts.map_or(Vec::new(), |list| {
+            list.value.into_iter().map(|found| found.value).collect()
+        }),
+    })
+}
+
+/// Reads a host name in lower case, the first label of which may be `*`.
+fn certificate_host(text: &str) -> Result<String, Wrong> {
+    let host = text.to_ascii_lowercase();
+    let name = host.strip_prefix("*.").unwrap_or(&host);
+    if is_host_name(name) && !name.ends_with('.') {
+        Ok(host)
+    } else {
+        wrong(
+            format!("invalid host `{}`", shown(text)),
+            "use a name such as `example.com` or `*.example.com`",
+        )
+    }
+}
+
+fn tls_version(text: &str) -> Result<TlsVersion, Wrong> {
+    match text {
+        "1.2" => Ok(TlsVersion::Tls12),
+        "1.3" => Ok(TlsVersion::Tls13),
+        _ => wrong(
+            format!("unsupported TLS version `{}`", shown(text)),
+            "use `1.2` or `1.3`",
+        ),
+    }
+}
+
+fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
+    match text {
+        "required" => Ok(ClientAuth::Required),
+        "optional" => Ok(ClientAuth::Optional),
+        _ => {
+            let mut remedy = did_you_mean(text, ["required", "optional"]);
+            if remedy.is_empty() {
+                remedy = "use `required` or `optional`".to_owned();
+            }
+            wrong(
+                format!("invalid client authentication mode `{}`", shown(text)),
+                remedy,
+            )
+        }
+    }
+}
+
+impl ListenerConfig {
+    /// As the file writes it.
+    fn to_json(&self, forward_auth: bool) -> Value {
+        if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol && !forward_auth {
+            return json!(self.address);
+        }
+        json!({
+            "name": self.name,
+            "address": self.address,
+            "tls": self.tls.as_ref().map(TlsConfig::to_json),
+            "proxy_protocol": self.proxy_protocol,
+            "forward_auth": forward_auth.then_some(true),
+        })
+    }
+}
+
+impl TlsConfig {
+    fn to_json(&self) -> Value {
+        let certificate = |one: &CertificateConfig| {
+            json!({
+                "cert": one.cert,
+                "key": one.key,
+                "hosts": one.hosts,
+            })
+        };
+        let auth = self.client_auth.as_ref();
+        json!({
+            "certificates": self.certificates.iter().map(certificate).collect::<Value>(),
+            "min_version": match self.min_version {
+                TlsVersion::Tls12 => "1.2",
+                TlsVersion::Tls13 => "1.3",
+            },
+            "client_ca": auth.map(|auth| &auth.ca),
+            "client_auth": auth.map(|auth| match auth.mode {
+                ClientAuth::Required => "required",
+                ClientAuth::Optional => "optional",
+            }),
+            "forward_client_cert": auth.map(|auth| auth.forward),
+        })
+    }
+}

@@ -1,0 +1,415 @@
+//! Readers of the texts that have a syntax of their own: limits, servers, hosts, networks, filters.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use http::Uri;
+use http::uri::Scheme;
+
+use crate::diagnostics::error::did_you_mean;
+use crate::model::upstreams::upstream::Target;
+use crate::text::scalars::{Wrong, integer, shown, socket_addr, wrong};
+use weir_auth::pem::{BEGIN, is_pem};
+use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
+
+/// Longest path of a route or target: far above any that a person writes.
+const PATH_BYTES_MAX: usize = 1024;
+
+/// Longest limit or `by`: no sensible one comes near, and what is wrong is repeated in the message.
+const RULE_TEXT_BYTES_MAX: usize = 256;
+
+/// Reads a limit over a window, such as `5/minute` or `100/10s`.
+pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, Wrong> {
+    let limit: WindowLimit = rule_text(text)?;
+    if !limit.is_window() {
+        return wrong(
+            format!("`{}` is not allowed here", shown(text)),
+            "use HITS/PERIOD, such as `5/minute`",
+        );
+    }
+    Ok(limit)
+}
+
+/// Reads what a rule counts by.
+pub(crate) fn count_by(text: &str) -> Result<CountBy, Wrong> {
+    rule_text(text)
+}
+
+/// The rule's own readers name the nearest valid word themselves.
+pub(crate) fn rule_text<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, Wrong> {
+    if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
+        return wrong(
+            format!("`{}` is too long or contains control characters", shown(text)),
+            "",
+        );
+    }
+    text.parse().or_else(|RuleError(problem)| wrong(problem, ""))
+}
+
+/// Reads the hits of a request.
+pub(crate) fn hits(text: &str) -> Result<Hits, Wrong> {
+    let hits = integer(1..=Hits::MAX)(text)?;
+    Ok(Hits::try_new(hits).expect("the range is that of hits"))
+}
+
+/// Reads a server: `http://HOST[:PORT][/PATH]`, or the same with `https`.
+pub(crate) fn target(text: &str) -> Result<Target, Wrong> {
+    const FORM: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
+    let problem = || format!("invalid server URL `{}`", shown(&without_secrets(text)));
+    if !text.contains("://") {
+        let guess = format!("http://{text}");
+        return match target(&guess) {
+            Ok(_) => wrong(problem(), format!("use `{guess}`")),
+            Err(_) => wrong(problem(), FORM),
+        };
+    }
+    let Ok(uri) = text.parse::<Uri>() else {
+        return wrong(problem(), FORM);
+    };
+    let tls = uri.scheme() == Some(&Scheme::HTTPS);
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    if authority.contains('@') {
+        return wrong(
+            problem(),
+            "remove the credentials from the URL and send them with the route's `request_headers`",
+        );
+    }
+    if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || uri.query().is_some() {
+        return wrong(problem(), FORM);
+    }
+    let host = uri.host().unwrap_or("");
+    let host = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+        .unwrap_or(host);
+    let port = match authority.rsplit_once(':') {
+        Some((_, port)) if !port.ends_with(']') => port.parse().unwrap_or(0),
+        _ if tls => 443,
+        _ => 80,
+    };
+    if port == 0 || !(is_host_name(host) || host.parse::<Ipv6Addr>().is_ok()) {
+        return wrong(problem(), FORM);
+    }
+    plain_path(uri.path()).or_else(|why| wrong(why, FORM))?;
+    let base_path = Some(uri.path()).filter(|path| *path != "/").unwrap_or_default();
+    Ok(Target {
+        tls,
+        host: host.to_owned(),
+        port,
+        base_path: base_path.to_owned(),
+        weight: 1,
+        service: None,
+    })
+}
+
+/// How a target that is a service begins.
+const SERVICE: &str = "service:";
+
+/// The longest path of a Unix socket (`sun_path` in unix(7)).
+const SOCKET_PATH_BYTES_MAX: usize = 107;
+
+/// Reads a server as [`target`] does. Kubernetes resources, which set `has_services`, can also have `service:NAMESPACE/NAME:PORT`.
+/// Only other sources can have `unix:PATH`, because a tenant must not reach the sockets of the node.
+pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, Wrong> {
+    move |text| match text.strip_prefix(SERVICE) {
+        None if text.starts_with(Target::UNIX) && !has_services => unix_target(text),
+        None => target(text),
+        Some(_) if !has_services => wrong(
+            format!("target `{}` is only allowed in Kubernetes resources", shown(text)),
+            "use http://HOST:PORT with the DNS name of the Service",
+        ),
+        Some(place) => service_target(text, place),
+    }
+}
+
+fn unix_target(text: &str) -> Result<Target, Wrong> {
+    let target = Target {
+        service: Some(text.to_owned()),
+        ..target("http://localhost")?
+    };
+    let path = target.unix_path().unwrap_or_default();
+    if path.starts_with('/') && path.len() <= SOCKET_PATH_BYTES_MAX && !path.contains(char::is_control) {
+        return Ok(target);
+    }
+    wrong(
+        format!("invalid Unix socket `{}`", shown(text)),
+        format!("use an absolute path of up to {SOCKET_PATH_BYTES_MAX} bytes, such as `unix:/run/app.sock`"),
+    )
+}
+
+fn service_target(text: &str, place: &str) -> Result<Target, Wrong> {
+    // As Kubernetes names objects (RFC 1123 §2.1).
+    let is_label = |label: &str| {
+        let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
+        (1..=63).contains(&label.len()) && label.bytes().all(allowed)
+    };
+    let parts = place.split_once('/').and_then(|(namespace, rest)| {
+        let (name, port) = rest.split_once(':')?;
+        let port = port.parse::<u16>().ok().filter(|port| *port != 0)?;
+        (is_label(namespace) && is_label(name)).then_some((namespace, name, port))
+    });
+    let Some((namespace, name, port)) = parts else {
+        return wrong(
+            format!("invalid Service reference `{}`", shown(text)),
+            "use service:NAMESPACE/NAME:PORT",
+        );
+    };
+    Ok(Target {
+        tls: false,
+        host: format!("{name}.{namespace}.svc"),
+        port,
+        base_path: String::new(),
+        weight: 1,
+        service: Some(format!("{SERVICE}{namespace}/{name}:{port}")),
+    })
+}
+
+/// A URL as messages may repeat it: what stands before an `@`, or in a query, may be a password.
+fn without_secrets(url: &str) -> String {
+    let hidden = |shown: &str| format!("{shown}…");
+    match (url.contains('@'), url.split_once('?')) {
+        (true, _) => hidden(
+            url.split_inclusive("://")
+                .next()
+                .filter(|scheme| scheme.ends_with("://"))
+                .unwrap_or(""),
+        ),
+        (false, Some((path, _))) => hidden(path),
+        (false, None) => url.to_owned(),
+    }
+}
+
+/// Reads the path, and query, of a request that Weir makes itself.
+pub(crate) fn request_path(text: &str) -> Result<String, Wrong> {
+    let (bare, query) = text.split_once('?').unwrap_or((text, ""));
+    let plain = plain_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
+    if plain && text.len() <= PATH_BYTES_MAX {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            format!("invalid path `{}`", shown(&without_secrets(text))),
+            "use an absolute path, such as `/healthz`",
+        )
+    }
+}
+
+/// Reads a host name or address without a port.
+pub(crate) fn server_name(text: &str) -> Result<String, Wrong> {
+    if is_host_name(text) || text.parse::<IpAddr>().is_ok() {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            format!("invalid hostname `{}`", shown(text)),
+            "use a name such as `app.example.com`",
+        )
+    }
+}
+
+/// Reads a sync mode.
+pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, Wrong> {
+    text.parse::<SyncMode>().or_else(|error| {
+        wrong(
+            error.to_string(),
+            did_you_mean(text, ["local", "gossip", "bounded"]),
+        )
+    })
+}
+
+/// Reads what becomes of requests that find no room to count in.
+pub(crate) fn overflow(text: &str) -> Result<Overflow, Wrong> {
+    text.parse::<Overflow>()
+        .or_else(|error| wrong(error.to_string(), did_you_mean(text, ["deny", "allow"])))
+}
+
+/// Reads a cluster id.
+pub(crate) fn cluster_id(text: &str) -> Result<String, Wrong> {
+    if (1..=64).contains(&text.len()) && !text.chars().any(char::is_control) {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            "the cluster ID must be 1 to 64 bytes without control characters",
+            "",
+        )
+    }
+}
+
+/// Reads an address that a peer can send to.
+pub(crate) fn reachable(text: &str) -> Result<SocketAddr, Wrong> {
+    let address = socket_addr(text)?;
+    if address.ip().is_unspecified() || address.port() == 0 {
+        return wrong(
+            format!("`{address}` is not reachable by peers"),
+            "use a specific IP address and a non-zero port",
+        );
+    }
+    Ok(address)
+}
+
+/// Reads the `HOST:PORT` of a node to join through.
+pub(crate) fn seed(text: &str) -> Result<String, Wrong> {
+    let remedy = "use HOST:PORT, such as `10.0.0.2:7946` or `weir-0.weir:7946`";
+    let problem = || format!("invalid seed address `{}`", shown(text));
+    let Some((host, port)) = text.rsplit_once(':') else {
+        return wrong(problem(), remedy);
+    };
+    let port_fits = port.parse::<u16>().is_ok_and(|port| port != 0) && !port.starts_with('+');
+    if port_fits && (text.parse::<SocketAddr>().is_ok() || is_host_name(host)) {
+        Ok(text.to_owned())
+    } else {
+        wrong(problem(), remedy)
+    }
+}
+
+/// Reads the `NAME:PORT` behind which DNS lists nodes.
+pub(crate) fn service(text: &str) -> Result<String, Wrong> {
+    let remedy = "use NAME:PORT, such as `weir-peers:7946`";
+    if text.parse::<SocketAddr>().is_ok() {
+        let problem = format!("expected a DNS name, found IP address `{}`", shown(text));
+        return wrong(problem, "move it to `cluster.seeds` (--seed)");
+    }
+    seed(text).or_else(|_| wrong(format!("invalid DNS name and port `{}`", shown(text)), remedy))
+}
+
+/// Reads the name of a file.
+pub(crate) fn path(text: &str) -> Result<PathBuf, Wrong> {
+    if text.is_empty() || text.contains('\0') {
+        return wrong("invalid file path", "");
+    }
+    Ok(PathBuf::from(text))
+}
+
+/// Reads a secret of several lines, such as a keyring.
+pub(crate) fn secret_text(text: &str) -> Result<String, Wrong> {
+    if text.trim().is_empty() || text.len() > 4096 {
+        return wrong("the secret is empty or too long", "");
+    }
+    Ok(text.to_owned())
+}
+
+/// Reads a network, or one address as the network of itself.
+pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, Wrong> {
+    let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
+    let network = address.or_else(|_| text.parse());
+    network.map(canonical).or_else(|_| {
+        wrong(
+            format!("invalid CIDR range `{}`", shown(text)),
+            "use ADDRESS/BITS, such as `10.0.0.0/8`",
+        )
+    })
+}
+
+/// An IPv4-mapped IPv6 network is the IPv4 one (RFC 4291 section 2.5.5.2).
+fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
+    match (
+        network.addr().to_canonical(),
+        network.prefix_len().checked_sub(96),
+    ) {
+        (IpAddr::V4(v4), Some(bits)) if network.addr().is_ipv6() => {
+            ipnet::Ipv4Net::new(v4, bits).map_or(network, Into::into)
+        }
+        _ => network,
+    }
+}
+
+/// Reads a `tracing` filter. The crate takes a misspelt level for the name of a target, so a lone word
+/// near a level is refused.
+pub(crate) fn log_filter(text: &str) -> Result<String, Wrong> {
+    const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+    // As a target name, any of these would turn all logging off.
+    const OTHER_LEVELS: [&str; 9] = [
+        "all", "alert", "crit", "critical", "fatal", "none", "notice", "quiet", "verbose",
+    ];
+    let parts = text.split(',').map(|part| {
+        let (target, level) = part.split_at(part.rfind('=').map_or(0, |equals| equals + 1));
+        match level.trim().eq_ignore_ascii_case("warning") {
+            true => format!("{target}warn"),
+            false => part.to_owned(),
+        }
+    });
+    let text = &*parts.collect::<Vec<_>>().join(",");
+    for part in text.split(',').map(str::trim) {
+        let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
+        if OTHER_LEVELS.contains(&level.to_lowercase().as_str()) {
+            let remedy = "use `error`, `warn`, `info`, `debug` or `off`";
+            return wrong(format!("unknown log level `{level}`"), remedy);
+        }
+        let remedy = did_you_mean(level, LEVELS);
+        if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
+            return wrong(format!("unknown log level `{}`", shown(level)), remedy);
+        }
+    }
+    #[cfg(feature = "gateway")]
+    if !text
+        .split(',')
+        .all(|part| part.is_empty() || is_log_directive(part))
+    {
+        return wrong(
+            format!("invalid log filter `{}`", shown(text)),
+            "use a level or per-target levels, such as `info` or `info,weir=debug`",
+        );
+    }
+    Ok(text.to_owned())
+}
+
+/// Building an `EnvFilter` instead would print advice about Cargo features for `trace`, which release builds compile out.
+#[cfg(feature = "gateway")]
+fn is_log_directive(text: &str) -> bool {
+    // The parser slices the untrimmed text by positions in the trimmed one, and can panic inside a character.
+    let could_panic = text.starts_with(char::is_whitespace) && !text.is_ascii();
+    !could_panic && text.parse::<tracing_subscriber::filter::Directive>().is_ok()
+}
+
+/// Whether `text` is an IPv4 address or a host name: letters, digits, `-`, `_` and dots in between
+/// (RFC 1123 section 2.1; `_` because Docker's and Kubernetes' names have it).
+pub(crate) fn is_host_name(text: &str) -> bool {
+    let label = |label: &str| {
+        let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+        (1..=63).contains(&label.len()) && label.bytes().all(allowed)
+    };
+    let name = text.strip_suffix('.').unwrap_or(text);
+    let digits_and_dots = name.bytes().all(|b| b.is_ascii_digit() || b == b'.');
+    // What looks like an IPv4 address has to be one, or a slip such as 10.0.0.300 would be looked up.
+    let plausible = !digits_and_dots || name.parse::<IpAddr>().is_ok();
+    name.len() <= 253 && name.split('.').all(label) && plausible
+}
+
+/// `text` as a path without a trailing slash; `/` becomes empty.
+pub(crate) fn plain_path(text: &str) -> Result<String, String> {
+    let allowed = |b: u8| b.is_ascii_graphic() && !b"?#\\\"<>^`{|}".contains(&b);
+    let path = text.strip_suffix('/').unwrap_or(text);
+    let dots = path.split('/').any(|segment| segment == "." || segment == "..");
+    let rooted = text.starts_with('/');
+    if !rooted || dots || text.contains("//") || !text.bytes().all(allowed) || text.len() > PATH_BYTES_MAX {
+        return Err(format!("invalid path `{}`", shown(text)));
+    }
+    Ok(path.to_owned())
+}
+
+/// Longest inline PEM: as much as is read of a file.
+const PEM_BYTES_MAX: usize = 1 << 20;
+
+/// Reads the name of a file, or PEM, which no message repeats.
+pub(crate) fn pem(text: &str) -> Result<PathBuf, Wrong> {
+    if is_pem(text) {
+        if text.len() > PEM_BYTES_MAX {
+            return wrong("inline PEM exceeds 1 MiB", "remove unneeded certificates");
+        }
+        if !text.trim().contains('\n') {
+            return wrong(
+                "inline PEM has no line breaks",
+                "use a YAML block scalar (`|`) to preserve them",
+            );
+        }
+        return Ok(text.into());
+    }
+    // No file has such a name, and a slip in a key is no reason to show it.
+    if text.contains(['\n', '\r']) || text.contains("--BEGIN") || text.contains("KEY--") {
+        return wrong(
+            "expected a file path or inline PEM",
+            format!("inline PEM must start with `{BEGIN}`"),
+        );
+    }
+    path(text)
+}
+

@@ -1,0 +1,209 @@
+//! From sections of a file to upstreams.
+
+use std::time::Duration;
+
+use crate::diagnostics::error::Report;
+use crate::load::resolve::Surroundings;
+use crate::model::upstreams::load_balancing::Balance;
+use crate::model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol, UpstreamTls};
+use crate::schema::section_reader::{Element, Found, Section};
+use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
+use crate::text::scalars::Wrong;
+use super::settings as keys;
+use super::timeouts::UpstreamTimeouts;
+use super::values::{RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range, values_of};
+
+/// Reads all of an upstream but its name and `timeouts`.
+pub(crate) fn upstream(
+    mut section: Section<'_>,
+    name: Option<String>,
+    timeouts: UpstreamTimeouts,
+    surroundings: &Surroundings,
+    report: &Report,
+) -> Option<UpstreamConfig> {
+    section.require_elements(
+        "targets",
+        "add at least one target, such as `http://127.0.0.1:9000`",
+    );
+    let target = target_or_service(surroundings.services);
+    let targets = section.values_or_sections("targets", &target).unwrap_or_default();
+    let targets = targets
+        .into_iter()
+        .filter_map(|element| weighted_target(element, &target));
+    // Nothing else says of a service whether it speaks TLS.
+    let speaks_tls = section.has("tls");
+    let targets: Vec<_> = targets
+        .map(|target| Target {
+            tls: target.tls || speaks_tls && target.service.is_some() && target.unix_path().is_none(),
+            ..target
+        })
+        .collect();
+    let protocol = section.value("protocol", protocol);
+    let balance = section.value("balance", balance);
+    let slow_start = section.find(&keys::SLOW_START);
+    let tls = tls(&mut section, &targets, report);
+    check_protocol(protocol.as_ref(), &targets, report);
+    check_slow_start(slow_start.as_ref(), balance.as_ref(), report);
+    let upstream = UpstreamConfig {
+        name: String::new(),
+        targets,
+        protocol: protocol.map_or(UpstreamProtocol::default(), |found| found.value),
+        balance: balance.map_or(Balance::default(), |found| found.value),
+        connect_timeout: section.read(&keys::CONNECT_TIMEOUT),
+        response_timeout: timeouts.response.value,
+        idle_timeout: timeouts.idle.value,
+        total_timeout: timeouts.total,
+        idle_connections: section.read(&keys::IDLE_CONNECTIONS),
+        idle_connection_timeout: section
+            .find(&keys::IDLE_CONNECTION_TIMEOUT)
+            .map(|found| found.value),
+        connections_max: section.read(&keys::CONNECTIONS_MAX),
+        pending_max: section.read(&keys::PENDING_MAX),
+        pending_timeout: section.read(&keys::PENDING_TIMEOUT),
+        slow_start: slow_start.map_or(Duration::ZERO, |found| found.value),
+        retries: retries(&mut section),
+        ejection: ejection(&mut section),
+        health: health(&mut section),
+        tls,
+    };
+    section.finish();
+    Some(UpstreamConfig {
+        name: name?,
+        ..upstream
+    })
+}
+
+fn weighted_target(
+    element: Element<'_, Target>,
+    target: impl Fn(&str) -> Result<Target, Wrong>,
+) -> Option<Target> {
+    let mut section = match element {
+        Element::Value(found) => return Some(found.value),
+        Element::Section(section) => section,
+    };
+    section.require("url", "set the server URL, such as `http://127.0.0.1:9000`");
+    let url = section.value("url", target);
+    let weight = section.read(&keys::WEIGHT);
+    section.finish();
+    Some(Target { weight, ..url?.value })
+}
+
+fn retries(section: &mut Section<'_>) -> RetryConfig {
+    let mut section = section.section("retries");
+    let on = section.values("on", retry_cause);
+    let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], values_of);
+    let status = |cause: &RetryCause| match cause {
+        RetryCause::Reset => None,
+        RetryCause::Status(status) => Some(*status),
+    };
+    let retries = RetryConfig {
+        tries: section.read(&keys::TRIES),
+        on_reset: on.contains(&RetryCause::Reset),
+        on_statuses: on.iter().filter_map(status).collect(),
+        body_bytes_max: section.read(&keys::REPLAY_BYTES_MAX),
+        budget_permille: section.read(&keys::RETRY_BUDGET),
+        budget_min: section.read(&keys::RETRY_BUDGET_MIN),
+    };
+    section.finish();
+    retries
+}
+
+fn ejection(section: &mut Section<'_>) -> EjectionConfig {
+    let mut section = section.section("ejection");
+    let statuses = section.values("statuses", failure_status);
+    let ejection = EjectionConfig {
+        failures: section.read(&keys::EJECTION_FAILURES),
+        statuses: statuses.map_or_else(gateway_errors, values_of),
+        base_time: section.read(&keys::EJECTION_TIME),
+        max_time: section.read(&keys::EJECTION_TIME_MAX),
+        share_max_permille: section.read(&keys::EJECTION_SHARE_MAX),
+    };
+    section.finish();
+    ejection
+}
+
+fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
+    if !section.has("health") {
+        section.expect_key("health");
+        return None;
+    }
+    let mut section = section.section("health");
+    section.require("path", "set the health check path, such as `/healthz`");
+    let path = section.value("path", request_path);
+    let statuses = section.values("statuses", status_range);
+    let health = HealthConfig {
+        path: String::new(),
+        host: section.value("host", server_name).map(|found| found.value),
+        statuses: statuses.map_or_else(
+            || {
+                vec![StatusRange {
+                    first: 200,
+                    last: 299,
+                }]
+            },
+            values_of,
+        ),
+        interval: section.read(&keys::HEALTH_INTERVAL),
+        timeout: section.read(&keys::HEALTH_TIMEOUT),
+        healthy_after: section.read(&keys::HEALTHY_AFTER),
+        unhealthy_after: section.read(&keys::UNHEALTHY_AFTER),
+    };
+    section.finish();
+    Some(HealthConfig {
+        path: path?.value,
+        ..health
+    })
+}
+
+fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> UpstreamTls {
+    let is_written = section.has("tls");
+    let mut section = section.section("tls");
+    let certificate = section.value("certificate", pem);
+    let key = section.value("key", pem);
+    for (one, other) in [
+        (&certificate, (&key, "key")),
+        (&key, (&certificate, "certificate")),
+    ] {
+        if let (Some(one), (None, missing)) = (one, other) {
+            report.wrong(
+                &one.at,
+                format!("requires `{missing}`"),
+                "set both `certificate` and `key`",
+            );
+        }
+    }
+    let tls = UpstreamTls {
+        ca_file: section.value("ca_file", pem).map(|found| found.value),
+        server_name: section.value("server_name", server_name).map(|found| found.value),
+        certificate: certificate.map(|found| found.value),
+        key: key.map(|found| found.value),
+        insecure_accept_any_certificate: section.read(&keys::ACCEPT_ANY_CERTIFICATE),
+    };
+    if is_written && !targets.is_empty() && targets.iter().all(|target| !target.tls) {
+        report.wrong(
+            &section.at,
+            "`tls` is set, but no target uses TLS",
+            "use `https://` targets, or remove `tls`",
+        );
+    }
+    section.finish();
+    tls
+}
+
+fn check_protocol(protocol: Option<&Found<UpstreamProtocol>>, targets: &[Target], report: &Report) {
+    if let Some(found) = protocol
+        && found.value == UpstreamProtocol::Auto
+        && targets.iter().any(|target| !target.tls)
+    {
+        let problem = "`auto` requires TLS to negotiate the HTTP version";
+        report.wrong(&found.at, problem, "use `http1` or `h2`, or `https://` targets");
+    }
+}
+
+fn check_slow_start(slow_start: Option<&Found<Duration>>, balance: Option<&Found<Balance>>, report: &Report) {
+    let hashed = balance.is_some_and(|found| matches!(found.value, Balance::Hash(_)));
+    if let Some(found) = slow_start.filter(|found| hashed && !found.value.is_zero()) {
+        let problem = "slow start cannot be combined with consistent hashing";
+        report.wrong(&found.at, problem, "remove `slow_start` or change `balance`");
+    }
+}

@@ -1,0 +1,106 @@
+//! Readers of the texts that upstreams are made of.
+
+use http::StatusCode;
+
+use crate::diagnostics::error::did_you_mean;
+use crate::model::upstreams::load_balancing::{Balance, NoBalance};
+use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
+use crate::schema::section_reader::Found;
+use crate::text::scalars::{Wrong, shown, wrong};
+
+pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
+    ("http1", UpstreamProtocol::Http1),
+    ("h2", UpstreamProtocol::Http2),
+    ("auto", UpstreamProtocol::Auto),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RetryCause {
+    Reset,
+    Status(StatusCode),
+}
+
+pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, Wrong> {
+    if text == "reset" {
+        return Ok(RetryCause::Reset);
+    }
+    match failure_status(text) {
+        Ok(status) => Ok(RetryCause::Status(status)),
+        Err(_) => wrong(
+            format!("invalid retry condition `{}`", shown(text)),
+            "use `reset`, 429, or a status from 500 to 599",
+        ),
+    }
+}
+
+/// Reads a status that tells of a server in trouble.
+pub(crate) fn failure_status(text: &str) -> Result<StatusCode, Wrong> {
+    let status = text.parse::<u16>().ok();
+    let status = status.filter(|status| *status == 429 || (500..600).contains(status));
+    let status = status.and_then(|status| StatusCode::from_u16(status).ok());
+    status.map_or_else(
+        || {
+            let problem = format!("invalid failure status `{}`", shown(text));
+            wrong(problem, "use 429 or 500 to 599")
+        },
+        Ok,
+    )
+}
+
+pub(crate) fn status_range(text: &str) -> Result<StatusRange, Wrong> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let status = |text: &str| text.trim().parse::<u16>().ok().filter(|s| (200..600).contains(s));
+    match (status(first), status(last)) {
+        (Some(first), Some(last)) if first <= last => Ok(StatusRange { first, last }),
+        _ => wrong(
+            format!("invalid status range `{}`", shown(text)),
+            "use a status from 200 to 599, or a range such as `200-299`",
+        ),
+    }
+}
+
+pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, Wrong> {
+    let known = PROTOCOLS.iter().find(|(name, _)| *name == text);
+    known.map_or_else(
+        || {
+            let problem = format!(
+                "invalid protocol `{}`: expected `http1`, `h2` or `auto`",
+                shown(text)
+            );
+            wrong(
+                problem,
+                did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name)),
+            )
+        },
+        |(_, protocol)| Ok(*protocol),
+    )
+}
+
+pub(crate) fn balance(text: &str) -> Result<Balance, Wrong> {
+    text.parse().or_else(|NoBalance| {
+        let problem = format!("invalid load balancing algorithm `{}`", shown(text));
+        let words = ["round_robin", "least_request", "hash:ip"];
+        let remedy = match did_you_mean(text, words) {
+            near if near.is_empty() => {
+                "use `round_robin`, `least_request`, or `hash:` followed by `ip`, `path`, `consumer`, \
+                 `header:NAME`, `cookie:NAME` or `query:NAME`"
+                    .to_owned()
+            }
+            near => near,
+        };
+        wrong(problem, remedy)
+    })
+}
+
+/// What gateways before a server answer in its place.
+pub(crate) fn gateway_errors() -> Vec<StatusCode> {
+    vec![
+        StatusCode::BAD_GATEWAY,
+        StatusCode::SERVICE_UNAVAILABLE,
+        StatusCode::GATEWAY_TIMEOUT,
+    ]
+}
+
+pub(crate) fn values_of<T>(list: Found<Vec<Found<T>>>) -> Vec<T> {
+    list.value.into_iter().map(|found| found.value).collect()
+}

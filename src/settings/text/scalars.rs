@@ -1,0 +1,276 @@
+//! Readers of single values: a text to a checked value, or what is wrong with it.
+
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::load::secrets::reject_placeholder;
+use crate::schema::values::Values;
+use weir_rules::text::is_plain;
+
+/// Why a text is no value of the type, and what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Wrong {
+    pub(crate) problem: String,
+    pub(crate) remedy: String,
+}
+
+pub(crate) fn wrong<T>(problem: impl Into<String>, remedy: impl Into<String>) -> Result<T, Wrong> {
+    Err(Wrong {
+        problem: problem.into(),
+        remedy: remedy.into(),
+    })
+}
+
+/// A type whose texts are all those that [`Values`] allow.
+pub(crate) trait FromText: Sized {
+    /// Reads `text`, which has to be within `values`.
+    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong>;
+}
+
+impl FromText for bool {
+    fn from_text(text: &str, _: &Values) -> Result<Self, Wrong> {
+        boolean(text)
+    }
+}
+
+macro_rules! numbers_from_text {
+    ($($number:ty),*) => {$(
+        impl FromText for $number {
+            fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
+                let number = match values {
+                    Values::Integer(low, high) => integer(*low..=*high)(text)?,
+                    Values::Bytes(low, high) => size(*low..=*high)(text)?,
+                    Values::Share(low, high) => share(*low..=*high)(text)?.into(),
+                    _ => panic!("an entry has a number for a value, and does not say its bounds"),
+                };
+                Ok(Self::try_from(number).expect("an entry has no bounds that its type cannot hold"))
+            }
+        }
+    )*};
+}
+
+numbers_from_text!(u8, u16, u32, u64, usize);
+
+impl FromText for Duration {
+    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
+        let Values::Duration(low, high) = values else {
+            panic!("an entry has a duration for a value, and does not say its bounds");
+        };
+        let bound = |text| humantime::parse_duration(text).expect("the bounds of an entry are durations");
+        duration(bound(low)..=bound(high))(text)
+    }
+}
+
+/// `None` is a word, such as `never`.
+impl<T: FromText> FromText for Option<T> {
+    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
+        let Values::Either([Values::Words([word]), others]) = values else {
+            panic!("an entry may have no value, and does not say the word for it");
+        };
+        if text == *word {
+            return Ok(None);
+        }
+        T::from_text(text, others).map(Some).map_err(|wrong| Wrong {
+            remedy: match wrong.remedy.as_str() {
+                "" => format!("or use `{word}`"),
+                remedy => format!("{remedy}, or `{word}`"),
+            },
+            ..wrong
+        })
+    }
+}
+
+/// `text` fit for a message: short, and without what would garble a terminal.
+pub fn shown(text: &str) -> String {
+    const CHARS_MAX: usize = 80;
+    // Every key of every route comes by here.
+    if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return text.to_owned();
+    }
+    let mut shown: String = text
+        .chars()
+        .take(CHARS_MAX)
+        .map(|c| if is_plain(c) { c } else { '\u{fffd}' })
+        .collect();
+    if text.chars().nth(CHARS_MAX).is_some() {
+        shown.push('…');
+    }
+    shown
+}
+
+/// Reads a duration such as `100ms` or `1m 30s` within `range`.
+pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, Wrong> {
+    move |text| {
+        let Ok(value) = humantime::parse_duration(text) else {
+            return wrong(
+                format!("invalid duration `{}`", shown(text)),
+                "use a number and a unit, such as `100ms`, `2s` or `1m`",
+            );
+        };
+        let show = |duration: &Duration| humantime::format_duration(*duration).to_string();
+        if range.contains(&value) {
+            Ok(value)
+        } else {
+            out_of_range(text, show(range.start()), show(range.end()))
+        }
+    }
+}
+
+/// Reads a whole number within `range`; `_` may group its digits.
+pub(crate) fn integer<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, Wrong>
+where
+    T: TryFrom<u64> + PartialOrd + Display,
+{
+    move |text| {
+        let digits = text.replace('_', "");
+        if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
+            return wrong(format!("invalid integer `{}`", shown(text)), "");
+        }
+        let value = digits
+            .parse::<u64>()
+            .ok()
+            .and_then(|value| T::try_from(value).ok());
+        match value {
+            Some(value) if range.contains(&value) => Ok(value),
+            _ => out_of_range(text, range.start(), range.end()),
+        }
+    }
+}
+
+/// Reads a number of bytes within `range`, with an optional decimal (`MB`) or binary (`Mi`, `MiB`) unit.
+fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Wrong> {
+    move |text| {
+        let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+        let unit = text[number.len()..].to_ascii_lowercase();
+        let invalid = |remedy| wrong(format!("invalid size `{}`", shown(text)), remedy);
+        let mut letters = unit.chars();
+        let power = letters.next().and_then(|prefix| "kmgt".find(prefix));
+        let factor: u128 = match (power, letters.as_str()) {
+            (None, _) if unit.is_empty() || unit == "b" => 1,
+            (Some(power), "b") => [1_000, 1_000_000, 1_000_000_000, 1_000_000_000_000][power],
+            (Some(power), "i" | "ib") => 1 << (10 * (power + 1)),
+            // nginx reads `10m` as 10 MiB; Kubernetes reads `10M` as 10 MB and `10m` as 0.01.
+            (Some(_), "") => return invalid("the unit is ambiguous: use one such as `MB` or `MiB`"),
+            _ => return invalid(SIZE_REMEDY),
+        };
+        let number = number.trim_end().replace('_', "");
+        let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
+        let digits = [whole, fraction].concat();
+        if whole.is_empty() || fraction.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
+            return invalid(SIZE_REMEDY);
+        }
+        let divisor = fraction.bytes().fold(1, |divisor, _| divisor * 10);
+        let scaled = digits
+            .parse::<u128>()
+            .ok()
+            .and_then(|digits| digits.checked_mul(factor));
+        if factor == 1 && scaled.is_some_and(|scaled| scaled % divisor != 0) {
+            return invalid(SIZE_REMEDY);
+        }
+        match scaled.and_then(|scaled| u64::try_from(scaled / divisor).ok()) {
+            Some(bytes) if range.contains(&bytes) => Ok(bytes),
+            _ => out_of_range(text, range.start(), range.end()),
+        }
+    }
+}
+
+const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
+
+/// Reads a share such as `0.2` in thousandths, within `permille`.
+pub(crate) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, Wrong> {
+    move |text| {
+        let Ok(value) = text.parse::<f64>() else {
+            return wrong(format!("invalid number `{}`", shown(text)), "");
+        };
+        let scaled = (value * 1000.0).round();
+        let (low, high) = (f64::from(*permille.start()), f64::from(*permille.end()));
+        if !(low..=high).contains(&scaled) {
+            return out_of_range(text, low / 1000.0, high / 1000.0);
+        }
+        if (scaled - value * 1000.0).abs() > 1e-6 {
+            return wrong(
+                format!("`{text}` has more than three decimal places"),
+                "round it to a multiple of 0.001",
+            );
+        }
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "within the range of a u32, and whole"
+        )]
+        Ok(scaled as u32)
+    }
+}
+
+/// Reads `true` or `false`, in each spelling that YAML has (1.2, core schema, §10.3.2).
+pub(crate) fn boolean(text: &str) -> Result<bool, Wrong> {
+    match text {
+        "true" | "True" | "TRUE" | "1" => Ok(true),
+        "false" | "False" | "FALSE" | "0" => Ok(false),
+        _ => wrong(
+            format!("invalid value `{}`: expected `true` or `false`", shown(text)),
+            "",
+        ),
+    }
+}
+
+/// `text` where a word is wanted: tools that write YAML 1.1, such as Helm, make `true` of `on`, and `false` of `off`.
+pub(crate) fn word(text: &str) -> &str {
+    match text {
+        "true" | "True" | "TRUE" => "on",
+        "false" | "False" | "FALSE" => "off",
+        _ => text,
+    }
+}
+
+/// Reads `ADDRESS:PORT`, or `:PORT` for all IPv4 addresses. Port 0 lets the system choose.
+pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, Wrong> {
+    if let Some(address) = text
+        .strip_prefix(':')
+        .and_then(|port| format!("0.0.0.0:{port}").parse().ok())
+    {
+        return Ok(address);
+    }
+    let remedy = "use ADDRESS:PORT, such as `127.0.0.1:8000` or `[::1]:8000`";
+    text.parse()
+        .or_else(|_| wrong(format!("invalid socket address `{}`", shown(text)), remedy))
+}
+
+/// Longest name of a rule, a route or an upstream: that of an object of Kubernetes (253), its namespace (63), and what tells
+/// its parts apart.
+const NAME_BYTES_MAX: usize = 512;
+
+/// Reads a name: ASCII letters, digits, `-`, `_` and `.`.
+pub(crate) fn plain_name(text: &str) -> Result<String, Wrong> {
+    let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            format!("invalid name `{}`", shown(text)),
+            format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
+        )
+    }
+}
+
+/// Reads a secret, which no message repeats.
+pub(crate) fn secret(text: &str) -> Result<String, Wrong> {
+    reject_placeholder(text)?;
+    if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
+        Ok(text.to_owned())
+    } else {
+        wrong(
+            "the secret is empty, too long or contains characters other than visible ASCII",
+            "",
+        )
+    }
+}
+
+fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<T, Wrong> {
+    wrong(
+        format!("`{}` is out of range", shown(text)),
+        format!("use {low} to {high}"),
+    )
+}

@@ -1,0 +1,142 @@
+//! Warnings about valid settings that cannot do what they appear to do.
+//!
+//! They are not errors, because each can be intended and earlier versions accepted it.
+
+mod authentication;
+mod connections;
+mod deployment;
+mod empty;
+mod forward_auth;
+mod headers;
+mod paths;
+mod precedence;
+mod routes;
+mod rules;
+mod unused;
+
+use crate::diagnostics::error::ConfigError;
+use crate::load::layer::Layer;
+use crate::sections::consumers::api_keys::expiry_of_each;
+use crate::text::scalars::shown;
+use super::Config;
+use weir_rules::UnixMillis;
+
+/// More warnings than this would bury the log at every reload.
+const WARNINGS_MAX: usize = 100;
+
+impl Config {
+    /// Returns up to 100 warnings about settings that are valid but ineffective. `layer` is the source of this configuration,
+    /// and provides their positions.
+    #[must_use]
+    pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
+        let mut warnings = Warnings {
+            layer,
+            found: layer.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
+        };
+        routes::check(self, &mut warnings);
+        connections::check(self, &mut warnings);
+        rules::check(self, &mut warnings);
+        forward_auth::check(self, &mut warnings);
+        authentication::check(self, &mut warnings);
+        if let Some(size) = self
+            .proxy
+            .memory_bytes_max
+            .and_then(|budget| self.smaller_table_size(budget))
+        {
+            warnings.add(
+                "limits.max_keys",
+                "a full counter table does not fit `proxy.memory_bytes_max`",
+                &format!("set it to {size}, or raise the budget"),
+            );
+        }
+        headers::check_rules(self, &mut warnings);
+        headers::check_routing(self, &mut warnings);
+        precedence::check(self, &mut warnings);
+        deployment::check(self, &mut warnings);
+        unused::check(self, &mut warnings);
+        empty::check(&mut warnings);
+        warnings.found
+    }
+
+    /// Returns up to 100 warnings about API keys that have expired at `now`.
+    #[must_use]
+    pub fn expired_keys(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
+        let mut warnings = Warnings {
+            layer,
+            found: Vec::new(),
+        };
+        for (index, consumer) in self.consumers.iter().enumerate() {
+            let keys = expiry_of_each(consumer, &self.extensions.key_expiries).enumerate();
+            for (place, expires) in keys {
+                if let Some(expires) = expires.filter(|expires| *expires <= now) {
+                    warnings.add(
+                        &format!("consumers[{index}].keys[{place}].expires"),
+                        format!("this key of `{}` expired at {expires}", shown(&consumer.name)),
+                        "remove the key, or set a later time",
+                    );
+                }
+            }
+        }
+        warnings.found
+    }
+
+    /// Describes the first warning that lets clients evade a limit or an access rule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evasion(&self) -> Option<String> {
+        self.first_warning(&[headers::check_rules, precedence::check, deployment::check_trust])
+    }
+
+    /// Describes the first limit that a forward auth listener cannot enforce.
+    #[must_use]
+    pub fn forward_auth_gap(&self) -> Option<String> {
+        self.first_warning(&[forward_auth::check])
+    }
+
+    /// Returns the keys of the lists for all rules that are set beside descriptors, to which they do not apply.
+    #[doc(hidden)]
+    pub fn lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();
+        let lists = [
+            ("limits.deny", self.limits.deny.is_empty()),
+            ("limits.exempt", self.limits.exempt.is_empty()),
+        ];
+        lists
+            .into_iter()
+            .filter(move |(_, is_empty)| has_descriptors && !is_empty)
+            .map(|(key, _)| key)
+    }
+
+    fn first_warning(&self, checks: &[fn(&Self, &mut Warnings<'_>)]) -> Option<String> {
+        let mut warnings = Warnings {
+            layer: &Layer::default(),
+            found: Vec::new(),
+        };
+        checks.iter().for_each(|check| check(self, &mut warnings));
+        let first = warnings.found.first()?;
+        Some(format!("{}: {}", first.key, first.problem))
+    }
+}
+
+struct Warnings<'l> {
+    layer: &'l Layer,
+    found: Vec<ConfigError>,
+}
+
+impl Warnings<'_> {
+    fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
+        if self.found.len() >= WARNINGS_MAX {
+            return;
+        }
+        let warning = ConfigError {
+            origin: self.layer.origin_of(key),
+            key: key.to_owned(),
+            problem: problem.into(),
+            remedy: remedy.to_owned(),
+        };
+        // Overrides repeat the settings of their rule.
+        if !self.found.contains(&warning) {
+            self.found.push(warning);
+        }
+    }
+}
