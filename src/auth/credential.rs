@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use http::HeaderValue;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
@@ -107,6 +108,33 @@ impl FromStr for CredentialHash {
             *byte = u8::from_str_radix(pair, 16).map_err(|_| NoHash)?;
         }
         Ok(Self(bytes))
+    }
+}
+
+/// A credential of a consumer.
+#[derive(Debug)]
+pub(super) struct Held {
+    /// The place of the consumer.
+    pub(super) consumer: usize,
+    pub(super) is_basic: bool,
+    pub(super) hash: CredentialHash,
+    pub(super) expires: Option<UnixMillis>,
+    /// The username or the issuer; `None` for an API key.
+    pub(super) name: Option<Box<str>>,
+}
+
+impl Held {
+    /// Returns its name, or as much of a key's hash as tells it apart.
+    fn identifier(&self) -> HeaderValue {
+        let value = match &self.name {
+            Some(name) => HeaderValue::from_str(name),
+            None => {
+                let beginning = self.hash.beginning();
+                let digit = |at: usize| b"0123456789abcdef"[((beginning >> (60 - 4 * at)) & 0xf) as usize];
+                HeaderValue::from_bytes(&std::array::from_fn::<_, 16, _>(digit))
+            }
+        };
+        value.unwrap_or_else(|_| HeaderValue::from_static(""))
     }
 }
 

@@ -11,11 +11,13 @@ use smallvec::SmallVec;
 
 use super::credential::{CredentialKind, KeyExpiries};
 use super::{Consumer, CredentialHash, Rejection, TokenRejection};
+use crate::credential::Held;
 use crate::credential_source::{Presented, Source};
 use crate::jwt::claims::Claims;
 use crate::jwt::issuers::Issuers;
 use crate::jwt::jwks::PublishedKeys;
 use crate::jwt::token::TokenTerms;
+use crate::rejection::Unproven;
 use weir_rules::UnixMillis;
 
 const CONSUMER_ID: HeaderName = HeaderName::from_static("x-consumer-id");
@@ -58,33 +60,6 @@ pub struct Known {
     pub groups: SmallVec<[usize; 4]>,
     /// Its id, custom id and groups for upstreams, one per line. Prepared header values would take several times the memory.
     lines: Box<str>,
-}
-
-/// A credential of a consumer.
-#[derive(Debug)]
-pub(super) struct Held {
-    /// The place of the consumer.
-    pub(super) consumer: usize,
-    pub(super) is_basic: bool,
-    pub(super) hash: CredentialHash,
-    pub(super) expires: Option<UnixMillis>,
-    /// The username or the issuer; `None` for an API key.
-    pub(super) name: Option<Box<str>>,
-}
-
-impl Held {
-    /// Returns its name, or as much of a key's hash as tells it apart.
-    fn identifier(&self) -> HeaderValue {
-        let value = match &self.name {
-            Some(name) => HeaderValue::from_str(name),
-            None => {
-                let beginning = self.hash.beginning();
-                let digit = |at: usize| b"0123456789abcdef"[((beginning >> (60 - 4 * at)) & 0xf) as usize];
-                HeaderValue::from_bytes(&std::array::from_fn::<_, 16, _>(digit))
-            }
-        };
-        value.unwrap_or_else(|_| HeaderValue::from_static(""))
-    }
 }
 
 /// Whom a request is from.
@@ -336,17 +311,6 @@ impl Directory {
             claims: None,
         })
     }
-}
-
-/// Why a request is from nobody, from what says least to what says most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unproven {
-    /// It has no credential.
-    Missing,
-    /// It has one that is nobody's, or more than one in the same place.
-    Wrong,
-    /// It has a token whose issuer has not shown its keys yet.
-    Undecided,
 }
 
 impl Caller<'_> {

@@ -102,3 +102,14 @@ impl TokenRejection {
         }
     }
 }
+
+/// Why a request is from nobody, from what says least to what says most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unproven {
+    /// It has no credential.
+    Missing,
+    /// It has one that is nobody's, or more than one in the same place.
+    Wrong,
+    /// It has a token whose issuer has not shown its keys yet.
+    Undecided,
+}

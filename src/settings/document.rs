@@ -5,7 +5,8 @@ use std::fmt::Write as _;
 use std::ops::Range;
 
 use crate::diagnostics::error::Origin;
-use crate::load::layer::{Entry, Layer, Node, Value};
+use crate::load::layer::Layer;
+use crate::tree::{Entry, Node, Value};
 
 /// Most lists and sections within one another in one line.
 const LINE_DEPTH_MAX: usize = 2;

@@ -1,7 +1,5 @@
 //! Remedies for the vocabulary and file formats of other gateways.
 
-use crate::load::layer::Node;
-use super::error::ConfigError;
 
 /// Keys of Weir, each with the names that other products use.
 const SYNONYMS: [(&str, &[&str]); 11] = [
@@ -28,29 +26,7 @@ pub(crate) fn synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
     found.map(|(key, _)| *key)
 }
 
-/// Recognizes a file in another format, which would otherwise produce an error for each key.
-pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
-    let formats = [
-        (
-            "_format_version",
-            "this is a Kong declarative configuration",
-            "load it with --kong instead of --config, or convert it with `weir convert kong`",
-        ),
-        (
-            "apiVersion",
-            "this is a Kubernetes manifest",
-            "apply it with `kubectl`, or validate it with `weir check --manifests`",
-        ),
-    ];
-    formats.into_iter().find_map(|(key, problem, remedy)| {
-        Some(ConfigError {
-            origin: root.get(key)?.key_origin.clone(),
-            key: String::new(),
-            problem: problem.to_owned(),
-            remedy: remedy.to_owned(),
-        })
-    })
-}
+
 
 /// Returns the remedy for an `algorithm` that Weir configures with other keys or names.
 pub(crate) fn algorithm(text: &str) -> &'static str {

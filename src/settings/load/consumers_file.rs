@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
+use crate::tree::{Entry, Node, Value};
 use super::yaml_parser;
-use super::layer::{Entry, Layer, Node, Value};
+use super::layer::Layer;
 
 /// Largest file of consumers: a hundred thousand with a key each, and room to spare.
 pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;

@@ -5,8 +5,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::tree::{Node, Value};
 use crate::diagnostics::suggestions;
-use crate::diagnostics::error::{At, ConfigError, ConfigErrors, Origin};
+use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
 use crate::schema::setting::Absent;
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
@@ -25,50 +26,13 @@ pub struct Layer {
     pub(crate) secret_files: Vec<PathBuf>,
 }
 
-/// One value and where it was written.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Node {
-    /// The position in the input.
-    pub origin: Origin,
-    /// The contents.
-    pub value: Value,
-}
 
-/// A value as YAML has it. Scalars stay texts: whether `007` is a number is for its reader to say.
-#[derive(Clone, PartialEq)]
-pub enum Value {
-    /// No value.
-    Null,
-    /// A string, number or boolean.
-    Scalar(Arc<str>),
-    /// A sequence.
-    List(Vec<Node>),
-    /// A mapping, in the order of the input.
-    Map(Vec<Entry>),
-}
 
-/// One key of a map and its value.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
-    /// The key.
-    pub key: Arc<str>,
-    /// The position of the key.
-    pub key_origin: Origin,
-    /// The value.
-    pub node: Node,
-}
 
-/// Without the texts, of which any may be a secret.
-impl fmt::Debug for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Null => f.write_str("Null"),
-            Self::Scalar(_) => f.write_str("Scalar((redacted))"),
-            Self::List(nodes) => f.debug_list().entries(nodes).finish(),
-            Self::Map(entries) => f.debug_list().entries(entries).finish(),
-        }
-    }
-}
+
+
+
+
 
 impl Default for Layer {
     fn default() -> Self {
@@ -84,7 +48,7 @@ impl Layer {
     /// such a file would count as an empty one. Keys and values are not checked here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         let root = yaml_parser::parse(name, text, yaml_parser::BOUNDS)?;
-        if let Some(error) = suggestions::foreign_format(&root) {
+        if let Some(error) = foreign_format(&root) {
             return Err(error.into());
         }
         match root.value {
@@ -255,86 +219,27 @@ impl Layer {
 }
 
 impl Node {
-    /// Returns a scalar.
-    pub fn scalar(origin: Origin, text: &str) -> Self {
-        Self {
-            origin,
-            value: Value::Scalar(text.into()),
-        }
-    }
+    
 
-    /// Returns an empty mapping.
-    pub fn map(origin: Origin) -> Self {
-        Self {
-            origin,
-            value: Value::Map(Vec::new()),
-        }
-    }
+    
 
-    fn list(origin: Origin, nodes: Vec<Self>) -> Self {
-        Self {
-            origin,
-            value: Value::List(nodes),
-        }
-    }
+    
 
-    fn scalars(origin: &Origin, texts: &[String]) -> Self {
-        let nodes = texts.iter().map(|text| Self::scalar(origin.clone(), text));
-        Self::list(origin.clone(), nodes.collect())
-    }
+    
 
-    /// What kind of value it is, for messages.
-    pub fn kind(&self) -> &'static str {
-        match self.value {
-            Value::Null => "no value",
-            Value::Scalar(_) => "a single value",
-            Value::List(_) => "a list",
-            Value::Map(_) => "a mapping",
-        }
-    }
+    
 
-    /// The error for a value that should be a mapping.
-    pub(crate) fn no_section(&self) -> ConfigError {
-        ConfigError {
-            origin: self.origin.clone(),
-            key: String::new(),
-            problem: format!("expected a mapping, found {}", self.kind()),
-            remedy: "add indented `KEY: VALUE` lines below it".to_owned(),
-        }
-    }
+    
 
-    /// The place of this node under `key`.
-    pub fn at(&self, key: crate::diagnostics::key_path::KeyPath) -> At {
-        At {
-            origin: self.origin.clone(),
-            key,
-        }
-    }
+    
 
-    /// Returns whether it is null or an empty list.
-    pub fn is_empty_list(&self) -> bool {
-        matches!(&self.value, Value::Null) || matches!(&self.value, Value::List(nodes) if nodes.is_empty())
-    }
+    
 
-    /// Whether it is null, an empty list or an empty mapping.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.is_empty_list() || matches!(&self.value, Value::Map(entries) if entries.is_empty())
-    }
+    
 
-    /// The items of a list. Any other value counts as a list of one.
-    pub(crate) fn elements(&self) -> &[Self] {
-        match &self.value {
-            Value::List(nodes) => nodes,
-            _ => std::slice::from_ref(self),
-        }
-    }
+    
 
-    pub(crate) fn as_text(&self) -> Option<&str> {
-        match &self.value {
-            Value::Scalar(text) => Some(text),
-            _ => None,
-        }
-    }
+    
 
     fn differs_from_default(&self, values: Values, absent: Absent) -> bool {
         if let Value::Map(entries) = &self.value {
@@ -349,58 +254,34 @@ impl Node {
         !self.is_empty() && !is_default && !matches!(text.as_deref(), Some("off" | "false"))
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&Entry> {
-        match &self.value {
-            Value::Map(entries) => entries.iter().find(|entry| &*entry.key == key),
-            _ => None,
-        }
-    }
+    
 
-    /// Puts `node` at `path`, making the maps on the way.
-    fn put(&mut self, path: &[&str], node: Self) {
-        let Some((key, rest)) = path.split_first() else {
-            *self = node;
-            return;
-        };
-        if !matches!(self.value, Value::Map(_)) {
-            self.value = Value::Map(Vec::new());
-        }
-        let Value::Map(entries) = &mut self.value else {
-            return;
-        };
-        let index = entries.iter().position(|entry| &*entry.key == *key);
-        let index = index.unwrap_or_else(|| {
-            entries.push(Entry {
-                key: (*key).into(),
-                key_origin: node.origin.clone(),
-                node: Self::map(node.origin.clone()),
-            });
-            entries.len() - 1
-        });
-        entries[index].node.put(rest, node);
-    }
+    
 
-    fn over(self, lower: Self) -> Self {
-        match (self.value, lower.value) {
-            (Value::Map(upper), Value::Map(mut under)) => {
-                for entry in upper {
-                    match under.iter_mut().find(|other| other.key == entry.key) {
-                        Some(other) => {
-                            let below = std::mem::replace(&mut other.node, Node::map(Origin::Nowhere));
-                            other.node = entry.node.over(below);
-                        }
-                        None => under.push(entry),
-                    }
-                }
-                Self {
-                    origin: lower.origin,
-                    value: Value::Map(under),
-                }
-            }
-            (value, _) => Self {
-                origin: self.origin,
-                value,
-            },
-        }
-    }
+    
 }
+
+/// Recognizes a file in another format, which would otherwise produce an error for each key.
+pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
+    let formats = [
+        (
+            "_format_version",
+            "this is a Kong declarative configuration",
+            "load it with --kong instead of --config, or convert it with `weir convert kong`",
+        ),
+        (
+            "apiVersion",
+            "this is a Kubernetes manifest",
+            "apply it with `kubectl`, or validate it with `weir check --manifests`",
+        ),
+    ];
+    formats.into_iter().find_map(|(key, problem, remedy)| {
+        Some(ConfigError {
+            origin: root.get(key)?.key_origin.clone(),
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        })
+    })
+}
+

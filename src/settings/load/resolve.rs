@@ -1,34 +1,28 @@
 //! A merged layer to a [`Config`], or everything that is wrong with it.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::borrow::Borrow;
+use std::fmt;
 use std::net::IpAddr;
 
-use crate::Config;
+use crate::{load, Config};
 use crate::diagnostics::error::{ConfigErrors, Report};
 use crate::model::proxy::DownstreamConfig;
+use crate::model::surroundings::Surroundings;
 use crate::schema::section_reader::Section;
 use crate::sections::traffic;
 use crate::sections::limiter::{limits, ratelimit, snapshot};
+use crate::sections::names::Names;
 use crate::sections::observability::{access_log, log, tracing};
 use crate::sections::replication::{bounded, cluster, sync};
 use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, reload};
 use crate::sections::syntax::path;
-use crate::sections::traffic::Names;
 use super::layer::Layer;
+use weir_auth::Consumer;
+use weir_rules::NodeId;
 
-/// What a node knows of where it runs, read by the shell; defaults follow from it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surroundings {
-    /// `POD_NAME` of the Kubernetes downward API: the node id unless one is given.
-    pub pod_name: Option<String>,
-    /// `POD_IP`: advertised when gossip listens on every address.
-    pub pod_ip: Option<IpAddr>,
-    /// Name of the host: the node id when nothing else gives one.
-    pub host_name: Option<String>,
-    /// Processors available: one worker each.
-    pub processors: Option<usize>,
-    /// Somebody says where the servers of `service:` targets are, as who watches Kubernetes does.
-    pub services: bool,
-}
+
 
 /// Reads and checks a whole configuration.
 pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
@@ -115,3 +109,23 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Conf
         table_size_origin,
     })
 }
+
+impl Config {
+    /// Reads and checks what the merged layers say.
+    ///
+    /// # Errors
+    /// Everything that is wrong, not only the first: unknown keys, values out of range, names that do
+    /// not exist, settings that contradict one another.
+    pub fn resolve(layer: impl Borrow<Layer>, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
+        load::resolve::resolve(layer.borrow(), surroundings)
+    }
+
+    /// Reads and checks one YAML document by itself. `name` is what errors call the file.
+    ///
+    /// # Errors
+    /// As [`Config::resolve`] and [`Layer::from_yaml`].
+    pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
+        Self::resolve(Layer::from_yaml(name, text)?, &Surroundings::default())
+    }
+}
+

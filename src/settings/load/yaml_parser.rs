@@ -10,8 +10,8 @@ use std::sync::Arc;
 use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use crate::diagnostics::error::{ConfigError, Origin};
+use crate::tree::{Entry, Node, Value};
 use crate::yaml::Budget;
-use super::layer::{Entry, Node, Value};
 pub use crate::yaml::Bounds;
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.

@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde_json::Value;
 
-use crate::operations::json::text;
-use crate::sections::routes::llm::LlmConfig;
+use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
 use weir_auth::KeyExpiries;
 
@@ -48,18 +46,5 @@ impl Extensions {
         self.llm_routes.extend(others.llm_routes);
     }
 
-    /// Returns the JSON of `route`.
-    pub(crate) fn route_to_json(&self, route: &RouteConfig) -> Value {
-        let mut json = route.to_json();
-        if let Some(timeout) = self.idle_timeout(route) {
-            json["idle_timeout"] = text(timeout).into();
-        }
-        if let Some(llm) = self.llm(route) {
-            json["llm"] = llm.to_json();
-        }
-        if self.is_quota_route(route) {
-            json["respond"] = serde_json::json!({"quota": true});
-        }
-        json
-    }
+    
 }

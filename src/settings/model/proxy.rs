@@ -1,8 +1,9 @@
 //! Who a client is: which header names it.
 
+use std::time::Duration;
 use http::HeaderName;
 
-use crate::Config;
+use crate::sections::server::proxy::header_case;
 
 /// The header by which trusted proxies say whom they speak for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,11 +37,75 @@ pub struct DownstreamConfig {
     pub forward_auth: Vec<usize>,
 }
 
-impl Config {
-    /// Returns the name of the header in which trusted proxies send the client's address.
-    #[must_use]
-    pub fn client_ip_header(&self) -> &str {
-        let single = self.downstream.address_header.as_ref();
-        single.map_or(self.proxy.client_ip_header.name(), HeaderName::as_str)
+
+
+/// Bounds and timeouts of the request path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyConfig {
+    /// Worker threads, each with its own listener and upstream pools.
+    pub workers: usize,
+    /// Largest request line in bytes.
+    pub request_line_bytes_max: usize,
+    /// Largest request head in bytes.
+    pub header_bytes_max: usize,
+    /// Most request headers.
+    pub headers_max: usize,
+    /// Largest request body in bytes; `None`: no limit.
+    pub body_bytes_max: Option<u64>,
+    /// Longest wait for a request head.
+    pub header_read_timeout: Duration,
+    /// Longest wait for more of a request body, and the time over which its rate is taken.
+    pub body_timeout: Duration,
+    /// Least bytes a second of a request body, while it is waited for; 0: any.
+    pub body_rate_min: u32,
+    /// Longest time for which what a client still sends is discarded once its request was refused.
+    pub discard_timeout: Duration,
+    /// Longest time in which a client takes nothing of its response, and the time over which its rate is taken.
+    pub send_timeout: Duration,
+    /// Least bytes a second that a client takes of what waits for it; 0: any.
+    pub send_rate_min: u32,
+    /// Longest time between two requests on a connection.
+    pub keep_alive_timeout: Duration,
+    /// Longest time in which neither side of a tunnel says anything.
+    pub tunnel_timeout: Duration,
+    /// Most connections per node; more wait in the kernel's backlog.
+    pub connections_max: usize,
+    /// Most connections per client address, or IPv6 network of 64 bits; `None`: no limit.
+    pub connections_per_client_max: Option<usize>,
+    /// Memory budget of the process in bytes; `None`: derived from the cgroup limit.
+    pub memory_bytes_max: Option<u64>,
+    /// Addresses whose forwarding headers and PROXY headers are believed.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
+    /// The header by which they say whom they speak for.
+    pub client_ip_header: ClientIpHeader,
+    /// How long a node that was asked to stop serves on, not ready any more, until it does.
+    pub drain_delay: Duration,
+    /// How long a stop waits for what is in flight.
+    pub drain_timeout: Duration,
+    /// How names of response header fields are written over HTTP/1.
+    pub header_case: HeaderCase,
+    /// Adds `Via` to requests.
+    pub request_via: bool,
+    /// Adds `X-Weir-Node` and `X-Weir-Window` to responses: for tests and demonstrations.
+    pub debug_headers: bool,
+}
+
+/// How names of header fields are written where their case is free (RFC 9110 §5.1).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HeaderCase {
+    /// `x-ratelimit-limit-minute`, as HTTP/2 has them.
+    #[default]
+    Lower,
+    /// `X-RateLimit-Limit-Minute`, as nginx and Kong write them.
+    Title,
+}
+
+impl HeaderCase {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Lower => "lower",
+            Self::Title => "title",
+        }
     }
 }
+

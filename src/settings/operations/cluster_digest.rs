@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
 
+use crate::text::format::hex;
 use crate::Config;
 use crate::sections::rules::json::digest_texts;
 use weir_rules::Who;
@@ -84,9 +85,4 @@ pub(crate) fn hash(parts: &[impl AsRef<[u8]>]) -> [u8; 32] {
     hasher.finalize().into()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes every text");
-        text
-    })
-}
+

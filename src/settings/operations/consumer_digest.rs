@@ -6,7 +6,8 @@
 use std::collections::HashMap;
 
 use crate::Config;
-use super::cluster_digest::{hash, hex};
+use crate::text::format::hex;
+use super::cluster_digest::hash;
 use weir_auth::{Consumer, Credential, CredentialKind, HtpasswdUser, Issuer, KeyExpiries};
 
 type Hash = [u8; 32];

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use humantime::format_duration;
 use serde_json::Value;
 
+use crate::text::format::{without_nulls, text};
 use crate::Config;
 use crate::schema::forms::REDACTED;
 use crate::schema::setting::{Absent, Key, Settings};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
-use weir_rules::Period;
 
 impl Config {
     /// Every setting that has a value, defaults included, as a file would say it; secrets are replaced
@@ -81,38 +80,10 @@ impl Values {
     }
 }
 
-pub(crate) fn without_nulls(value: Value) -> Value {
-    match value {
-        Value::Object(entries) => entries
-            .into_iter()
-            .filter(|(_, value)| !value.is_null())
-            .map(|(key, value)| (key, without_nulls(value)))
-            .collect(),
-        Value::Array(values) => values.into_iter().map(without_nulls).collect(),
-        other => other,
-    }
-}
 
-/// The period as the file writes it.
-pub(crate) fn period_text(period: Period) -> String {
-    match period {
-        Period::Second => "second".to_owned(),
-        Period::Minute => "minute".to_owned(),
-        Period::Hour => "hour".to_owned(),
-        Period::Day => "day".to_owned(),
-        Period::Month => "month".to_owned(),
-        Period::Year => "year".to_owned(),
-        Period::Every(_) if period.is_billing() => period.to_string(),
-        // Without the spaces that humantime puts between units, so that it can be read back.
-        Period::Every(millis) => text(Duration::from_millis(millis.get())).replace(' ', ""),
-    }
-}
 
-pub(crate) fn text(duration: Duration) -> String {
-    format_duration(duration).to_string()
-}
 
-/// The same, or `word` for none.
-pub(crate) fn text_or(duration: Option<Duration>, word: &str) -> Value {
-    duration.map_or_else(|| word.to_owned(), text).into()
-}
+
+
+
+

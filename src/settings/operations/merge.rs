@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::Config;
 use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
-use crate::sections::server::listeners::ListenerConfig;
+use crate::model::listeners::ListenerConfig;
 use weir_auth::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
 
@@ -89,7 +89,7 @@ impl Config {
             if self
                 .listen
                 .iter()
-                .any(|one| crate::sections::server::listeners::clash(one.address, other.address))
+                .any(|one| crate::model::listeners::clash(one.address, other.address))
             {
                 let problem = format!("{} is already used by a Gateway listener", other.address);
                 report.wrong(&place("listen"), problem, "choose a port below 10000");

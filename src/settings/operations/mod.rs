@@ -1,5 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+mod rule_traits;
 pub(crate) mod table_size;
 mod merge;
 mod rule_update;

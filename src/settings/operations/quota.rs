@@ -10,10 +10,10 @@ use http::header::{COOKIE, HOST};
 use thiserror::Error;
 
 use crate::Config;
+use crate::model::routes::external_auth::ExternalAuth;
 use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::headers::headers_of_rule;
-use crate::sections::routes::external_auth::ExternalAuth;
 use weir_auth::{AuthConfig, Source};
 use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
 

@@ -8,8 +8,8 @@ use crate::diagnostics::key_path::KeyPath;
 use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
+use crate::sections::names::Names;
 use crate::sections::rules::rule;
-use crate::sections::traffic::Names;
 use weir_rules::{Rule, SyncMode, Windows, family_name};
 
 impl Config {
@@ -63,7 +63,7 @@ impl Config {
         }
         // A rule of the rate limit service has no other settings.
         let plain = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
-        let mut json = rule::all_to_json(&family).get(0).cloned().unwrap_or_else(plain);
+        let mut json = crate::sections::rules::json::all_to_json(&family).get(0).cloned().unwrap_or_else(plain);
         let tier = family
             .iter()
             .position(|it| it.name == rule.name && it.overrides.is_some());
@@ -72,7 +72,7 @@ impl Config {
             None => &mut json,
         };
         if let Some(keys) = changed.as_object_mut() {
-            keys.retain(|key, _| !rule::kinds::KEYS.contains(&key.as_str()));
+            keys.retain(|key, _| !crate::sections::rules::limit_kinds::KEYS.contains(&key.as_str()));
         }
         changed["windows"] = windows.into();
         // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
@@ -94,7 +94,7 @@ impl Config {
         let mut limits = windows
             .collect::<Result<_, weir_rules::RuleError>>()
             .map_err(|error| error.to_string())?;
-        rule::kinds::inherit(&mut limits, &rule.windows);
+        crate::sections::rules::limit_kinds::inherit(&mut limits, &rule.windows);
         Ok(limits.into())
     }
 }

@@ -13,19 +13,9 @@ const BUDGET_BYTES_PER_COUNTER: u64 = 1_024;
 /// The smallest valid `limits.max_keys`.
 const KEYS_MIN: u32 = 1_024;
 
-/// Whether `limits.max_keys` was written, even with its default value.
-///
-/// All values are equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct TableSizeOrigin {
-    pub(crate) is_written: bool,
-}
 
-impl PartialEq for TableSizeOrigin {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
+
+
 
 impl Config {
     /// Returns the size of the counter table under a memory budget of `budget_bytes`.

@@ -5,8 +5,8 @@
 use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::synonym;
-use crate::load::layer::{Entry, Node, Value};
 use crate::text::scalars::{Wrong, shown};
+use crate::tree::{Entry, Node, Value};
 use super::setting::Setting;
 
 /// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.

@@ -1,5 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+pub(crate) mod names;
 pub(crate) mod routes;
 pub(crate) mod upstreams;
 pub(crate) mod consumers;

@@ -81,7 +81,7 @@ pub(crate) static ROOT: Settings = section(
         key("limits", Keys(&LIMITS)).means("Settings shared by all rate limit rules."),
         key("rules", ListOfKeys(&RULE))
             .means("Rate limit rules. A request must pass every rule that applies.")
-            .value(|config| rule_list::all_to_json(&config.limits.rules)),
+            .value(|config| super::rules::json::all_to_json(&config.limits.rules)),
         key("consumers", ListOfKeys(&CONSUMERS))
             .means("API consumers and their credentials.")
             .value(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),

@@ -3,9 +3,9 @@
 use crate::{Config, PemSource};
 use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
-use crate::load::resolve::Surroundings;
+use crate::model::listeners::{ClientAuth, TlsVersion};
 use crate::model::proxy::ClientIpHeader;
-use crate::sections::server::listeners::{ClientAuth, TlsVersion};
+use crate::model::surroundings::Surroundings;
 use super::{errors, with_base};
 
 const PAIR: &str = "certificates: [{cert: c, key: k}]";

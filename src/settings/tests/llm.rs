@@ -2,7 +2,7 @@
 
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::load::resolve::Surroundings;
+use crate::model::surroundings::Surroundings;
 
 const HEAD: &str =
     "node_id: a\nupstreams: [{name: a, targets: ['http://a']}, {name: b, targets: ['http://b']}]\n";

@@ -1,7 +1,7 @@
 //! The section `ratelimit`.
 
 use crate::Config;
-use crate::sections::limiter::descriptors::DescriptorLimit;
+use crate::model::ratelimit::DescriptorLimit;
 use super::errors;
 use weir_rules::CountBy;
 

@@ -6,7 +6,7 @@ use http::StatusCode;
 
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::load::resolve::Surroundings;
+use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::load_balancing::{Balance, HashBy};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
 use super::{UPSTREAMS, errors};

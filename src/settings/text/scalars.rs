@@ -1,11 +1,13 @@
 //! Readers of single values: a text to a checked value, or what is wrong with it.
 
+use std::sync::LazyLock;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::load::secrets::reject_placeholder;
+use sha2::Digest as _;
+use regex::Regex;
 use crate::schema::values::Values;
 use weir_rules::text::is_plain;
 
@@ -274,3 +276,22 @@ fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<
         format!("use {low} to {high}"),
     )
 }
+
+/// A whole value in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"^(?:\$\{[^{}]*\}|\$?\{\{.*\}\}|\$\([A-Z0-9_]+\)|\{(?:\$|env\.|file\.|vault://)[^{}]+\})$";
+    Regex::new(pattern).expect("a valid pattern")
+});
+
+/// Rejects a credential that is only a placeholder, which anyone who has seen the configuration could use.
+pub(crate) fn reject_placeholder(text: &str) -> Result<(), Wrong> {
+    if text.starts_with(['$', '{']) && PLACEHOLDER.is_match(text) {
+        return wrong(
+            "the secret is an unexpanded placeholder",
+            "set the value itself, or use `${UPPERCASE_NAME}`, `${env:NAME}` or `${file:PATH}` in the \
+             configuration file",
+        );
+    }
+    Ok(())
+}
+

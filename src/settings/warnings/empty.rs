@@ -2,10 +2,10 @@
 //!
 //! Where emptiness would remove an access restriction, the parser rejects it instead.
 
-use crate::load::layer::{Node, Value};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
 use crate::text::scalars::shown;
+use crate::tree::{Node, Value};
 use super::Warnings;
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {

@@ -2,6 +2,7 @@
 //!
 //! They are not errors, because each can be intended and earlier versions accepted it.
 
+mod collector;
 mod authentication;
 mod connections;
 mod deployment;
@@ -14,6 +15,8 @@ mod routes;
 mod rules;
 mod unused;
 
+use collector::WARNINGS_MAX;
+use collector::Warnings;
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 use crate::sections::consumers::api_keys::expiry_of_each;
@@ -21,8 +24,7 @@ use crate::text::scalars::shown;
 use super::Config;
 use weir_rules::UnixMillis;
 
-/// More warnings than this would bury the log at every reload.
-const WARNINGS_MAX: usize = 100;
+
 
 impl Config {
     /// Returns up to 100 warnings about settings that are valid but ineffective. `layer` is the source of this configuration,
@@ -118,25 +120,6 @@ impl Config {
     }
 }
 
-struct Warnings<'l> {
-    layer: &'l Layer,
-    found: Vec<ConfigError>,
-}
 
-impl Warnings<'_> {
-    fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
-        if self.found.len() >= WARNINGS_MAX {
-            return;
-        }
-        let warning = ConfigError {
-            origin: self.layer.origin_of(key),
-            key: key.to_owned(),
-            problem: problem.into(),
-            remedy: remedy.to_owned(),
-        };
-        // Overrides repeat the settings of their rule.
-        if !self.found.contains(&warning) {
-            self.found.push(warning);
-        }
-    }
-}
+
+

@@ -1,9 +1,9 @@
 //! Settings that another setting disables.
 
 use crate::Config;
+use crate::model::listeners::ClientAuth;
 use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::sections::server::listeners::ClientAuth;
 use super::Warnings;
 use super::rules::positioned;
 use weir_auth::{Source, TokenTimes};

@@ -17,13 +17,14 @@ use regex::{Captures, Regex};
 use sha2::{Digest as _, Sha256};
 
 use crate::diagnostics::error::{ConfigError, Origin};
-use crate::operations::cluster_digest::hex;
 use crate::schema::forms::{Form, Hides};
 use crate::schema::setting::{Key, References};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
+use crate::text::format::hex;
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::layer::{Layer, Node, Value};
+use crate::tree::{Node, Value};
+use super::layer::Layer;
 
 /// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
 const SECRET_FILE_BYTES_MAX: usize = 2 << 20;
@@ -56,23 +57,9 @@ static LIKELY_PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
 /// Parts of the names of headers and query parameters that carry a credential.
 const CREDENTIAL_NAMES: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
 
-/// A whole value in the syntax of shells, decK, Helm, Kubernetes, Caddy or Kong.
-static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r"^(?:\$\{[^{}]*\}|\$?\{\{.*\}\}|\$\([A-Z0-9_]+\)|\{(?:\$|env\.|file\.|vault://)[^{}]+\})$";
-    Regex::new(pattern).expect("a valid pattern")
-});
 
-/// Rejects a credential that is only a placeholder, which anyone who has seen the configuration could use.
-pub(crate) fn reject_placeholder(text: &str) -> Result<(), Wrong> {
-    if text.starts_with(['$', '{']) && PLACEHOLDER.is_match(text) {
-        return wrong(
-            "the secret is an unexpanded placeholder",
-            "set the value itself, or use `${UPPERCASE_NAME}`, `${env:NAME}` or `${file:PATH}` in the \
-             configuration file",
-        );
-    }
-    Ok(())
-}
+
+
 
 /// Access to the environment and the file system, provided by the caller.
 #[doc(hidden)]

@@ -1,5 +1,8 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+pub(crate) mod external_auth;
+pub(crate) mod basic_auth;
+pub(crate) mod llm;
 pub(crate) mod pattern;
 pub(crate) mod user_agents;
 pub(crate) mod template;

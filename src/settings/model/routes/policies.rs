@@ -8,10 +8,10 @@ use http::{HeaderName, Method, StatusCode};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use crate::operations::json::text;
-use crate::sections::routes::basic_auth::BasicAuth;
-use crate::sections::routes::external_auth::ExternalAuth;
-use crate::sections::routes::session_cookie::SessionCookie;
+use crate::sections::routes::session_cookie::name;
+use crate::text::format::text;
+use super::basic_auth::BasicAuth;
+use super::external_auth::ExternalAuth;
 use super::pattern::Pattern;
 use super::user_agents::UserAgents;
 
@@ -193,3 +193,20 @@ impl CorrelationId {
 fn names(names: &[HeaderName]) -> Value {
     names.iter().map(HeaderName::as_str).collect()
 }
+
+/// A cookie that is issued to clients that lack it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SessionCookie {
+    /// The cookie's name.
+    pub name: String,
+    /// The attributes of `Set-Cookie`, separated by semicolons.
+    pub attributes: String,
+}
+
+impl SessionCookie {
+    pub(crate) fn to_json(&self) -> Value {
+        json!({"name": self.name, "attributes": self.attributes})
+    }
+}
+

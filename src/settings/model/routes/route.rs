@@ -8,17 +8,16 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use crate::operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 use crate::request::path::EscapedSlashes;
-use crate::sections::routes::basic_auth::BasicAuth;
 use crate::sections::routes::conflicts::report_ambiguous;
-use crate::sections::routes::external_auth::ExternalAuth;
-use crate::sections::routes::llm::{LlmConfig, model_pattern};
 use crate::sections::routes::passthrough::check_passthrough;
-use crate::sections::routes::reader::{AllRoutes, all_routes, read, routing};
-use crate::sections::routes::session_cookie::SessionCookie;
+use crate::sections::routes::reader::{all_routes, read, routing};
 use crate::sections::routes::values::refused_header;
+use super::basic_auth::BasicAuth;
 use super::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
+use super::external_auth::ExternalAuth;
+use super::llm::{LlmConfig, model_pattern};
 use super::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
-use super::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
+use super::policies::{SessionCookie, CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
 use super::template::{Circumstances, Template};
 use super::user_agents::{AgentPattern, UserAgents};
 use weir_auth::AuthConfig;
@@ -53,30 +52,7 @@ pub struct RouteConfig {
 }
 
 impl RouteConfig {
-    /// The route `default`, which leads every request to `upstream`, with what is said of all routes.
-    pub(crate) fn catch_all(upstream: &str, all: &AllRoutes) -> Self {
-        Self {
-            name: "default".to_owned(),
-            hosts: Vec::new(),
-            listeners: Vec::new(),
-            matches: vec![RouteMatch::default()],
-            action: RouteAction::Forward(Forward {
-                upstream: upstream.to_owned(),
-                path: None,
-                forwarded_prefix: false,
-                host: UpstreamHost::Preserved,
-                headers: all.request_headers.clone().unwrap_or_default(),
-                own_headers: HeaderChanges::default(),
-                query: all.request_query.clone().unwrap_or_default(),
-                response_timeout: None,
-                total_timeout: None,
-                mirrors: Vec::new(),
-            }),
-            auth: all.auth.clone(),
-            response_headers: all.response_headers.clone().unwrap_or_default(),
-            terms: all.terms.clone(),
-        }
-    }
+    
 
     /// The upstream that its requests go to, if all go to one.
     #[must_use]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::sections::routes::llm::model_pattern;
+use crate::model::routes::llm::model_pattern;
 use weir_rules::{RuleError, Who, is_model_match};
 
 /// Selects requests by one fact.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::load::resolve::Surroundings;
+use crate::model::surroundings::Surroundings;
 use crate::schema::setting::{Absent, Key};
 use crate::schema::values::Values;
 use super::{complaints, every_section, keys, put};

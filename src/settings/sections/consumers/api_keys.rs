@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::text::scalars::{Wrong, wrong};
-use super::consumer::credential_hash;
+use super::values::credential_hash;
 use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
 use weir_rules::UnixMillis;
 

@@ -5,13 +5,13 @@ use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::diagnostics::error::{At, Report};
+use super::values::{group_name, credential, consumer_name, NAME_BYTES_MAX};
+use crate::sections::names::{cited, unique, Uses, Names};
+use crate::diagnostics::error::Report;
 use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
-use crate::load::secrets::reject_placeholder;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Found, Section};
-use crate::sections::traffic::Names;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::shown;
 use super::api_keys::expiry_of_each;
 use super::auth::{auth, auth_to_json};
 use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
@@ -20,15 +20,11 @@ use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpirie
 /// Most consumers: a node searches them by their keys, and reads them at once.
 const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
 
-/// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
-const NAME_BYTES_MAX: usize = 128;
 
-/// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`At`].
-pub(crate) type Uses<K> = HashMap<K, Box<str>>;
 
-fn cited(at: &At) -> Box<str> {
-    format!("{} at {}", at.key, at.origin).as_str().into()
-}
+
+
+
 
 /// Reads the groups and the consumers, and notes their names.
 pub(crate) fn read(
@@ -128,67 +124,17 @@ fn consumer(
     })
 }
 
-pub(crate) fn unique(known: &mut Uses<String>, name: &str, at: &At, kind: &str, report: &Report) {
-    if let Some(first) = known.get(name) {
-        let problem = format!("duplicate {kind} `{name}`, first used by {first}");
-        report.wrong(at, problem, "remove one of them");
-    } else {
-        known.insert(name.to_owned(), cited(at));
-    }
-}
 
-pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
-    credential(text, None)
-}
 
-/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
-fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
-    if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
-        reject_placeholder(secret)?;
-        return Ok(match username {
-            Some(username) => CredentialHash::of_password(username, secret),
-            None => CredentialHash::of_key(secret.as_bytes()),
-        });
-    }
-    text.parse().or_else(|error: weir_auth::NoHash| {
-        wrong(
-            error.to_string(),
-            "use `sha256:` and 64 hex digits; `weir keygen api-key` creates a key and its hash, or hashes \
-             an existing key with --stdin",
-        )
-    })
-}
 
-/// Reads the name of a consumer, or an id.
-pub(crate) fn consumer_name(text: &str) -> Result<String, Wrong> {
-    let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
-    if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
-        Ok(text.to_owned())
-    } else {
-        let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
-        wrong(
-            problem,
-            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
-        )
-    }
-}
 
-/// Reads the name of a group. Upstreams get them in one list.
-pub(crate) fn group_name(text: &str) -> Result<String, Wrong> {
-    match text.contains(',') {
-        true => wrong(
-            format!("group name `{}` contains a comma", shown(text)),
-            "remove the comma, which separates groups in headers",
-        ),
-        false => consumer_name(text),
-    }
-}
 
-/// Texts as a file would list them; null for none.
-pub(super) fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
-    let texts: Vec<Value> = texts.map(Into::into).collect();
-    Some(texts).filter(|texts| !texts.is_empty()).into()
-}
+
+
+
+
+
+
 
 /// The consumers, as a file would say them; null for none.
 pub(crate) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {

@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 
 use crate::diagnostics::error::Report;
-use crate::load::secrets::reject_placeholder;
 use crate::schema::section_reader::Section;
+use crate::sections::names::{Uses, unique};
 use crate::sections::syntax::{pem, path};
-use crate::text::scalars::{Wrong, shown, word, wrong};
+use crate::text::scalars::{reject_placeholder, Wrong, shown, word, wrong};
 use super::claims;
 use super::claims::claim_value;
-use super::consumer::{Uses, listed, unique};
 use super::settings::ALGORITHMS;
+use super::values::listed;
 use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
 
 /// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.

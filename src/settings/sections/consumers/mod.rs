@@ -1,5 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+mod values;
 pub(crate) mod api_keys;
 mod issuers;
 mod claims;

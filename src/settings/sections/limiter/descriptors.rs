@@ -5,14 +5,15 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
+use crate::model::ratelimit::{DescriptorOptions, DescriptorConfig, DomainConfig, DescriptorLimit};
 use crate::Config;
 use crate::diagnostics::error::{At, Report, did_you_mean};
-use crate::operations::json::period_text;
+use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Found, Section};
-use crate::sections::replication::bounded::BoundedConfig;
 use crate::sections::rules::bounded_mode::check_windows as check_bounded;
 use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
+use crate::text::format::period_text;
 use crate::text::scalars::{Wrong, shown, wrong};
 use super::ratelimit as keys;
 use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
@@ -23,75 +24,16 @@ const TEXT_BYTES_MAX: usize = 256;
 /// A week, which the calendar of rules does not have.
 const WEEK_MILLIS: u64 = 7 * 24 * 3600 * 1000;
 
-/// What callers that name this domain are limited by.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DomainConfig {
-    /// The name that callers give.
-    pub name: String,
-    /// What the first entry of a descriptor may be.
-    pub descriptors: Vec<DescriptorConfig>,
-}
 
-/// One entry that descriptors may have at this place, and what follows from it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DescriptorConfig {
-    /// The key of the entry.
-    pub key: String,
-    /// Its value, in which `*` matches any text. `None`: any that no other descriptor here names.
-    pub value: Option<String>,
-    /// The limit of descriptors that end with this entry.
-    pub limit: DescriptorLimit,
-    /// Counts and reports, and denies nobody.
-    pub shadow: bool,
-    /// What the next entry may be.
-    pub descriptors: Vec<DescriptorConfig>,
-    /// How its limit interacts with other values and other limits.
-    pub options: DescriptorOptions,
-}
 
-/// Descriptor options of envoyproxy/ratelimit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct DescriptorOptions {
-    /// A request is denied only when all of its limits in quota mode are exceeded.
-    pub quota_mode: bool,
-    /// All values that match the pattern share one counter.
-    pub share_threshold: bool,
-    /// Names of the limits that do not apply to a request that matches this one.
-    pub replaces: Vec<String>,
-}
 
-/// The limit of a descriptor.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DescriptorLimit {
-    /// None: it is not known to the service.
-    None,
-    /// None, and the caller is told so.
-    Unlimited,
-    /// Nothing is admitted: 0 requests per unit.
-    Nothing {
-        /// The unit.
-        period: Period,
-        /// What callers are told that the limit is called.
-        name: Option<String>,
-    },
-    /// A rule that counts by all entries.
-    Rule {
-        /// The rule.
-        rule: Box<Rule>,
-        /// What callers are told that the limit is called.
-        name: Option<String>,
-    },
-}
+
+
+
+
 
 impl DescriptorConfig {
-    /// Adds the rules of this descriptor and of those below it.
-    pub(crate) fn add_rules(&self, rules: &mut Vec<Rule>) {
-        if let DescriptorLimit::Rule { rule, .. } = &self.limit {
-            rules.push((**rule).clone());
-        }
-        self.descriptors.iter().for_each(|below| below.add_rules(rules));
-    }
+    
 
     fn to_json(&self) -> Value {
         let mut json = json!({
@@ -160,29 +102,7 @@ impl Config {
         "month", "365d", "year",
     ];
 
-    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of these
-    /// periods, which counts descriptors whose limit comes with the request.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn limiter_rules(&self) -> Vec<Rule> {
-        let has_service = self.ratelimit.listen.is_some() || self.ratelimit.insecure;
-        let periods = Self::REQUEST_LIMIT_PERIODS;
-        let hidden = periods.into_iter().filter(|_| has_service).map(|period| {
-            let window = format!("{}/{period}", u32::MAX)
-                .parse()
-                .expect("the window is valid");
-            let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
-            rule.count_by = CountBy::Descriptor;
-            // Tokens are shared out before any request states its limit.
-            rule.mode = Some(match self.sync.mode {
-                SyncMode::Local => SyncMode::Local,
-                _ => SyncMode::Gossip,
-            });
-            rule
-        });
-        let configured = self.limits.rules.iter().map(|it| it.rule.clone());
-        configured.chain(hidden).collect()
-    }
+    
 }
 
 /// Reads all domains.

@@ -3,8 +3,7 @@
 use serde_json::json;
 
 use crate::diagnostics::error::Report;
-use crate::model::rules::definition::RuleDefinition;
-use crate::operations::table_size::TableSizeOrigin;
+use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
 use crate::schema::forms::WHO;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
@@ -13,31 +12,10 @@ use crate::sections::rules::rule;
 use crate::sections::rules::selectors::Everywhere;
 use crate::sections::syntax::{overflow, rule_text};
 use super::snapshot;
-use super::snapshot::{SNAPSHOT, SnapshotConfig};
-use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow, Who};
+use super::snapshot::SNAPSHOT;
+use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
 
-/// The rules and the bounds of counting.
-#[derive(Clone, Debug, PartialEq)]
-pub struct LimitsConfig {
-    /// Most rows held at once.
-    pub max_keys: u32,
-    /// What clients are told of their limits.
-    pub headers: HeaderSettings,
-    /// What becomes of a request under a bounded rule that finds no room to count in.
-    pub overflow: Overflow,
-    /// How much of an address names a client.
-    pub ip_prefixes: IpPrefixes,
-    /// How many bytes operators are shown of what a client is counted as; 0: nothing.
-    pub name_bytes: usize,
-    /// Whom all rules spare.
-    pub exempt: Vec<Who>,
-    /// Who is refused, on every route.
-    pub deny: Vec<Who>,
-    /// Where counts of long windows are kept on disk, if they are.
-    pub snapshot: Option<SnapshotConfig>,
-    /// The rules, those of the rate limit service at the end.
-    pub rules: Vec<RuleDefinition>,
-}
+
 
 pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .means(
@@ -121,11 +99,11 @@ pub(crate) static LIMITS: Settings = section(
         key("exempt", List(&Text(&WHO)))
             .means("Clients [exempt](limits.md#exemptions) from all rules.")
             .or_else("none")
-            .value(|config| rule::listed(&config.limits.exempt)),
+            .value(|config| crate::sections::rules::json::listed(&config.limits.exempt)),
         key("deny", List(&Text(&WHO)))
             .means("Clients rejected with 403 on all routes.")
             .or_else("none")
-            .value(|config| rule::listed(&config.limits.deny)),
+            .value(|config| crate::sections::rules::json::listed(&config.limits.deny)),
     ],
 );
 
@@ -153,7 +131,7 @@ pub(crate) fn read(
         deny: Vec::new(),
         rules: Vec::new(),
     };
-    let everywhere = rule::everywhere(&mut section, report);
+    let everywhere = crate::sections::rules::selectors::everywhere(&mut section, report);
     let is_written = section.has("max_keys");
     section.finish();
     (limits, everywhere, TableSizeOrigin { is_written })

@@ -6,57 +6,25 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::{Config, Redacted};
+use crate::model::ratelimit::{RatelimitConfig, DomainConfig};
+use crate::Config;
 use crate::diagnostics::error::Report;
+use crate::model::listeners::clash;
+use crate::model::replication::BoundedConfig;
 use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Anything, Boolean, Integer, Keys, List, ListOfKeys, Text, Words};
-use crate::sections::replication::bounded::BoundedConfig;
 use crate::sections::replication::sync::MODES;
-use crate::sections::server::listeners::clash;
 use crate::text::scalars::{secret, socket_addr};
 use super::descriptors;
-use super::descriptors::DomainConfig;
-use weir_rules::{Rule, SyncMode};
+use weir_rules::SyncMode;
 
-/// The rate limit service.
-#[derive(Clone, PartialEq, Eq, Default)]
-pub struct RatelimitConfig {
-    /// Where it listens; `None`: nowhere.
-    pub listen: Option<SocketAddr>,
-    /// Bearer token that callers have to give, if set.
-    pub token: Option<String>,
-    /// Allows callers without a token on an address that is not loopback.
-    pub insecure: bool,
-    /// What is limited, by the domain that callers name.
-    pub domains: Vec<DomainConfig>,
-}
 
-impl std::fmt::Debug for RatelimitConfig {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RatelimitConfig")
-            .field("listen", &self.listen)
-            .field("token", &Redacted(self.token.is_some()))
-            .field("insecure", &self.insecure)
-            .field("domains", &self.domains)
-            .finish()
-    }
-}
 
-impl RatelimitConfig {
-    /// The rules of all descriptors, in the order of the file.
-    pub(crate) fn rules(&self) -> impl Iterator<Item = Rule> {
-        let mut rules = Vec::new();
-        for domain in &self.domains {
-            domain
-                .descriptors
-                .iter()
-                .for_each(|one| one.add_rules(&mut rules));
-        }
-        rules.into_iter()
-    }
-}
+
+
+
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .means("Plaintext listen address. Requires `token` or `insecure` unless loopback.")

@@ -3,37 +3,22 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde_json::{Value, json};
 
+use crate::model::limits::{KEPT_WINDOW_MIN, SnapshotConfig, LimitsConfig};
 use crate::diagnostics::error::{At, Report};
-use crate::operations::json::text;
+use crate::model::replication::SyncConfig;
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Duration as Between, Text};
-use crate::sections::replication::sync::SyncConfig;
 use crate::sections::syntax::path;
-use super::limits::LimitsConfig;
 use weir_rules::SyncMode;
 
-/// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
-pub const KEPT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
 
-/// Where and how often.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SnapshotConfig {
-    /// The file; each node has its own.
-    pub path: PathBuf,
-    /// How often it is written; what was counted since is forgotten if all nodes are killed at once.
-    pub interval: Duration,
-}
 
-impl SnapshotConfig {
-    /// The section, as a file would say it.
-    pub(crate) fn to_json(&self) -> Value {
-        json!({ "path": self.path, "interval": text(self.interval) })
-    }
-}
+
+
+
 
 static PATH: Setting<PathBuf> = key("path", Text(&FILE))
     .means("Snapshot file; one per node.")

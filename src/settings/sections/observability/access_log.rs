@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
+use crate::model::observability::{AccessLogFormat, AccessLogConfig, AccessLogPath};
 use crate::diagnostics::error::did_you_mean;
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
@@ -14,48 +15,13 @@ use crate::schema::values::Values::{Bytes, Either, Share, Text, Words};
 use crate::sections::syntax::path;
 use crate::text::scalars::{Wrong, shown, word, wrong};
 
-/// What is written of requests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AccessLogConfig {
-    /// How a line looks; `None`: nothing is written.
-    pub format: Option<AccessLogFormat>,
-    /// Where lines go.
-    pub path: AccessLogPath,
-    /// How many of a thousand requests are written.
-    pub sample_permille: u32,
-    /// Longest text of a client that a line repeats; 0: none.
-    pub text_bytes: usize,
-}
 
-/// How a line of the access log looks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AccessLogFormat {
-    /// One JSON object.
-    Json,
-    /// Apache's and nginx's combined format, with what only a gateway knows behind it.
-    Text,
-}
 
-/// Where the access log goes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AccessLogPath {
-    /// Standard output.
-    Stdout,
-    /// Standard error, where the node's own log is.
-    Stderr,
-    /// A file, to whose end lines are added. Opened anew on a reload.
-    File(PathBuf),
-}
 
-impl fmt::Display for AccessLogPath {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Stdout => formatter.write_str("stdout"),
-            Self::Stderr => formatter.write_str("stderr"),
-            Self::File(path) => write!(formatter, "{}", path.display()),
-        }
-    }
-}
+
+
+
+
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),
@@ -104,7 +70,7 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
     config
 }
 
-fn format(text: &str) -> Result<Option<AccessLogFormat>, Wrong> {
+pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, Wrong> {
     let names = FORMATS.map(|(name, _)| name);
     let known = FORMATS.iter().find(|(name, _)| *name == word(text));
     known.map_or_else(

@@ -2,20 +2,14 @@
 
 use serde_json::json;
 
+use crate::model::observability::LogConfig;
 use crate::schema::forms::LOG_FILTER;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Text};
 use crate::sections::syntax::log_filter;
 
-/// Logging.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogConfig {
-    /// A `tracing` filter such as `info` or `weir=debug`.
-    pub filter: String,
-    /// One JSON object a line instead of text.
-    pub json: bool,
-}
+
 
 static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
     .means(

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::model::observability::TracingConfig;
 use crate::schema::forms::COLLECTOR;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
@@ -10,14 +11,7 @@ use crate::schema::values::Values::{Share, Text};
 use crate::sections::syntax::target;
 use crate::text::scalars::{Wrong, shown, wrong};
 
-/// Traces by OpenTelemetry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TracingConfig {
-    /// The collector, as `http://HOST:PORT`; `None`: nothing is traced.
-    pub endpoint: Option<String>,
-    /// How many of a thousand requests are traced that begin a trace.
-    pub sample_permille: u32,
-}
+
 
 static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR))
     .means(

@@ -4,40 +4,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::diagnostics::error::{Report, did_you_mean};
-use crate::operations::json::{text, text_or};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Duration as Between, Either, Integer, Words};
+use crate::text::format::{text, text_or};
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::cluster::ClusterConfig;
-use super::sync::SyncConfig;
 use weir_rules::{WithoutShare, token_wait};
 
-/// How the bounded mode behaves. In use only where the mode is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BoundedConfig {
-    /// How far the clocks of two members may differ: the promise rests on it.
-    pub skew: Duration,
-    /// Longest that a request waits for rights; zero never waits.
-    pub wait: Duration,
-    /// Whether the round-trip time extends `wait`, as it does unless a duration is configured.
-    pub wait_follows_round_trip: bool,
-    /// A cluster takes its first shares only once it has this many members.
-    pub min_roster: u32,
-    /// Whether it has to be a majority of the nodes that `cluster.dns` shows, too, since the operator named no number.
-    pub min_roster_by_dns: bool,
-    /// After which silence a member is dropped; `None`: never, only by `weir roster forget`.
-    pub forget_after: Option<Duration>,
-    /// Whether a node that founds a cluster of one waits for the next window, too.
-    pub strict_start: bool,
-    /// What a node without a share does.
-    pub when_without_share: WithoutShare,
-    /// Allows windows above [`LONG_WINDOW`](crate::sections::rules::bounded_mode::LONG_WINDOW).
-    pub allow_long_windows: bool,
-    /// Whether a node that comes back may take it that its former process has stopped.
-    pub retire_on_restart: bool,
-}
+
 
 impl BoundedConfig {
     /// Returns the longest wait for tokens while the slowest peer has this round-trip time.

@@ -7,61 +7,20 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::Redacted;
+use crate::model::replication::ClusterConfig;
 use crate::diagnostics::error::{Origin, Report};
-use crate::load::resolve::Surroundings;
-use crate::operations::json::text;
+use crate::model::surroundings::Surroundings;
 use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, REACHABLE, SECRET, SEED, SERVICE};
 use crate::schema::section_reader::{Found, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
 use crate::sections::syntax::{cluster_id, path, reachable, secret_text, seed, service};
+use crate::text::format::text;
 use crate::text::scalars::{secret, socket_addr};
 
-/// Membership and the gossip transport.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ClusterConfig {
-    /// Only nodes with the same id talk to each other; 1 to 64 bytes.
-    pub id: String,
-    /// The one UDP socket of membership and replication.
-    pub gossip: SocketAddr,
-    /// The address that peers reach us at, when it differs from `gossip`.
-    pub advertise: Option<SocketAddr>,
-    /// `host:port` of nodes to join through; any one that answers is enough.
-    pub seeds: Vec<String>,
-    /// `name:port` behind which DNS lists nodes, such as a headless Service of Kubernetes.
-    pub dns: Vec<String>,
-    /// File with the gossip keyring; without it gossip is open.
-    pub key_file: Option<PathBuf>,
-    /// The keyring itself (from `WEIR_GOSSIP_KEY`), same format as the file.
-    pub key: Option<String>,
-    /// Allows an open gossip socket on a non-loopback address.
-    pub insecure_gossip: bool,
-    /// Secret that client identities are hashed with; the same on all nodes.
-    pub identity_secret: Option<String>,
-    /// How often membership gossips.
-    pub gossip_interval: Duration,
-    /// How long a start waits for a peer before it counts alone.
-    pub join_grace: Duration,
-}
 
-impl fmt::Debug for ClusterConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterConfig")
-            .field("id", &self.id)
-            .field("gossip", &self.gossip)
-            .field("advertise", &self.advertise)
-            .field("seeds", &self.seeds)
-            .field("dns", &self.dns)
-            .field("key_file", &self.key_file)
-            .field("key", &Redacted(self.key.is_some()))
-            .field("insecure_gossip", &self.insecure_gossip)
-            .field("identity_secret", &Redacted(self.identity_secret.is_some()))
-            .field("gossip_interval", &self.gossip_interval)
-            .field("join_grace", &self.join_grace)
-            .finish()
-    }
-}
+
+
 
 static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .means("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")

@@ -4,36 +4,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::operations::json::text;
+use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::share;
 use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Integer, Share, Words};
 use crate::sections::syntax::sync_mode;
+use crate::text::format::text;
 use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
 
-/// How counters are shared.
-#[derive(Clone, Debug, PartialEq)]
-pub struct SyncConfig {
-    /// The cluster-wide mode at start.
-    pub mode: SyncMode,
-    /// When what is dirty but not due is pushed.
-    pub tick: Duration,
-    /// When a change is due, and when it is held back.
-    pub significance: Significance,
-    /// The divisor of significance is at least this.
-    pub min_replicas: u32,
-    /// Largest datagram in bytes, sealed.
-    pub datagram_bytes: usize,
-    /// The newest version of replication frames that this node announces and sends.
-    pub frame_version: u8,
-    /// Windows this far in the past or future are still believed.
-    pub max_clock_skew: Duration,
-    /// Counts of local mode are replicated, too, and used by nobody but the audit.
-    pub audit: bool,
-    /// Upper bound on the wait for a lease in gossip mode; zero never waits.
-    pub confirmation_wait: Duration,
-}
+
 
 /// How a rule is kept, in the cluster or by itself.
 pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];

@@ -4,11 +4,11 @@ use std::fmt;
 use std::time::Duration;
 
 use http::uri::PathAndQuery;
-use http::{HeaderName, Method};
-use serde_json::{Value, json};
+use http::Method;
 
-use crate::operations::json::text;
+use crate::model::routes::external_auth::ExternalAuth;
 use crate::schema::section_reader::{Found, Section};
+use crate::text::format::text;
 use crate::text::scalars::{Wrong, plain_name, wrong};
 use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
 use super::values::{changed_header, method};
@@ -19,37 +19,9 @@ const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
 /// Browsers and proxies accept at least this much in a URL.
 const URL_BYTES_MAX: usize = 2048;
 
-/// A subrequest that must succeed before a request is counted and forwarded.
-#[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ExternalAuth {
-    /// The name of the upstream that receives the subrequest.
-    pub upstream: String,
-    /// The path and query of the subrequest.
-    pub path: PathAndQuery,
-    /// The method of the subrequest.
-    pub method: Method,
-    /// The timeout for the response headers, including retries.
-    pub timeout: Duration,
-    /// Response headers that replace the client's request headers of the same name.
-    pub copy_headers: Vec<HeaderName>,
-    /// The redirect target after a 401, with the placeholders `{method}`, `{scheme}`, `{host}` and `{uri}`.
-    pub sign_in: Option<String>,
-}
 
-/// Omits the query, which may hold a secret.
-impl fmt::Debug for ExternalAuth {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ExternalAuth")
-            .field("upstream", &self.upstream)
-            .field("path", &self.path.path())
-            .field("method", &self.method)
-            .field("timeout", &self.timeout)
-            .field("copy_headers", &self.copy_headers)
-            .field("sign_in", &self.sign_in)
-            .finish()
-    }
-}
+
+
 
 impl ExternalAuth {
     /// Reads the section, and adds its upstream to those that must exist.
@@ -73,30 +45,21 @@ impl ExternalAuth {
         })
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        json!({
-            "upstream": self.upstream,
-            "path": self.path.as_str(),
-            "method": self.method.as_str(),
-            "timeout": text(self.timeout),
-            "copy_headers": self.copy_headers.iter().map(HeaderName::as_str).collect::<Value>(),
-            "sign_in": self.sign_in,
-        })
-    }
+    
 }
 
 fn is_url_text(text: &str) -> bool {
     text.len() <= URL_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-fn path(text: &str) -> Result<PathAndQuery, Wrong> {
+pub(crate) fn path(text: &str) -> Result<PathAndQuery, Wrong> {
     match text.parse() {
         Ok(path) if text.starts_with('/') && !text.contains('#') && is_url_text(text) => Ok(path),
         _ => wrong("invalid path", "use a path such as `/oauth2/auth`"),
     }
 }
 
-fn sign_in(text: &str) -> Result<String, Wrong> {
+pub(crate) fn sign_in(text: &str) -> Result<String, Wrong> {
     let rest = PLACEHOLDERS
         .iter()
         .fold(text.to_owned(), |rest, placeholder| rest.replace(placeholder, ""));

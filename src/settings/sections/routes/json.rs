@@ -3,12 +3,13 @@
 use http::HeaderValue;
 use serde_json::{Map, Value, json};
 
+use crate::model::extensions::Extensions;
 use crate::model::routes::changes::Changes;
 use crate::model::routes::route::{FixedResponse, Forward, Mirror, PartAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, ValueMatch};
-use crate::operations::json::text;
 use crate::request::path::EscapedSlashes;
 use crate::schema::values::share;
 use crate::sections::consumers::auth::auth_to_json;
+use crate::text::format::text;
 
 impl RoutingConfig {
     pub(crate) fn to_json(self) -> Value {
@@ -193,3 +194,21 @@ fn changes<N: AsRef<str>, V>(changes: &Changes<N, V>, shown: impl Fn(&V) -> Valu
 fn shown(value: &HeaderValue) -> Value {
     value.to_str().unwrap_or_default().into()
 }
+
+impl Extensions {
+    /// Returns the JSON of `route`.
+    pub(crate) fn route_to_json(&self, route: &RouteConfig) -> Value {
+        let mut json = route.to_json();
+        if let Some(timeout) = self.idle_timeout(route) {
+            json["idle_timeout"] = text(timeout).into();
+        }
+        if let Some(llm) = self.llm(route) {
+            json["llm"] = llm.to_json();
+        }
+        if self.is_quota_route(route) {
+            json["respond"] = serde_json::json!({"quota": true});
+        }
+        json
+    }
+}
+

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
 
+use crate::model::routes::llm::{model_pattern, LlmConfig};
 use crate::diagnostics::error::Report;
 use crate::model::routes::route::{Forward, PartAction, RouteAction, RoutePart};
 use crate::schema::section_reader::{Found, Section};
@@ -13,14 +13,7 @@ use super::settings::INCLUDE_USAGE;
 /// Patterns are compared one after the other.
 const MODELS_MAX: usize = 1000;
 
-/// The `llm` settings of a route.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LlmConfig {
-    /// Whether Weir asks for the usage of chat streams.
-    pub include_usage: bool,
-    /// The upstream of each allowed name or pattern. Empty if all models are allowed.
-    pub models: BTreeMap<String, String>,
-}
+
 
 impl LlmConfig {
     /// Reads the key from the section of a `route`, and adds its upstreams to those that must exist.
@@ -93,22 +86,10 @@ impl LlmConfig {
         Some(RouteAction::Split(parts))
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        let models = Some(&self.models).filter(|models| !models.is_empty());
-        json!({"include_usage": self.include_usage, "models": models})
-    }
+    
 }
 
-/// Validates the name of a model, which can end in `*`.
-pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
-    if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
-        return wrong(
-            format!("invalid model `{}`", shown(text)),
-            "write its name, or the start of its name followed by `*`",
-        );
-    }
-    Ok(())
-}
+
 
 fn is_on(text: &str) -> Result<bool, Wrong> {
     match word(text) {

@@ -1,20 +1,12 @@
 //! The key `session_cookie`: a random cookie by which an upstream keeps a client on one endpoint.
 
-use serde_json::{Value, json};
 
+use crate::model::routes::policies::SessionCookie;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, shown, wrong};
 use super::values::{header_name, header_value};
 
-/// A cookie that is issued to clients that lack it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SessionCookie {
-    /// The cookie's name.
-    pub name: String,
-    /// The attributes of `Set-Cookie`, separated by semicolons.
-    pub attributes: String,
-}
+
 
 impl SessionCookie {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
@@ -29,13 +21,11 @@ impl SessionCookie {
         })
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        json!({"name": self.name, "attributes": self.attributes})
-    }
+    
 }
 
 /// Cookie names are tokens like header names (RFC 6265 §4.1.1), but keep their case.
-fn name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn name(text: &str) -> Result<String, Wrong> {
     match header_name(text) {
         Ok(_) => Ok(text.to_owned()),
         Err(_) => wrong(format!("invalid cookie name `{}`", shown(text)), ""),

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::Config;
 use crate::diagnostics::error::Report;
+use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::Found;
-use crate::sections::replication::bounded::BoundedConfig;
 use weir_rules::{SyncMode, WindowLimit};
 
 /// Above this, a crash costs its part of the limit for longer than operators wait.
@@ -38,19 +38,9 @@ fn too_long(window: WindowLimit) -> String {
 }
 
 impl Config {
-    /// Whether some rule is bounded from the start.
-    #[must_use]
-    pub fn is_bounded(&self) -> bool {
-        let mut rules = self.limits.rules.iter();
-        rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) == SyncMode::Bounded)
-    }
+    
 
-    /// Whether some rule counts with the peers from the start.
-    #[must_use]
-    pub fn counts_together(&self) -> bool {
-        let mut rules = self.limits.rules.iter();
-        rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) != SyncMode::Local)
-    }
+    
 
     /// Why the mode of the cluster cannot become `mode` while this configuration holds: the same as what a check
     /// of it would say, in a sentence. `None` where nothing stands against it.

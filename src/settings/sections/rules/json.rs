@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
-use crate::operations::json::period_text;
+use crate::text::format::period_text;
 use super::{limit_kinds, options, token_costs};
 use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 

@@ -1,5 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+mod positions;
 pub(super) mod windows;
 pub(super) mod selectors;
 mod token_costs;
@@ -8,7 +9,7 @@ mod scope;
 pub(crate) mod reachability;
 mod overrides;
 mod options;
-mod limit_kinds;
+pub(crate) mod limit_kinds;
 mod hits;
 mod denied;
 mod count_by;

@@ -8,7 +8,7 @@ use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Found;
-use super::rule::Written;
+use super::positions::Written;
 use super::selectors::Everywhere;
 use weir_auth::Source;
 use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};

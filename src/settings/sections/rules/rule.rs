@@ -5,15 +5,16 @@
 
 pub(crate) mod kinds;
 
-use crate::diagnostics::error::{At, Report};
+use super::positions::{Written, Places};
+use crate::diagnostics::error::Report;
+use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
 use crate::model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Section;
-use crate::sections::replication::bounded::BoundedConfig;
+use crate::sections::names::{Names, unique_name};
 use crate::sections::syntax::{rule_text, sync_mode};
-use crate::sections::traffic::{Names, unique_name};
 use crate::text::scalars::{Wrong, boolean};
 use super::json::{all_to_json, digest_texts, listed};
 use super::overrides::SHARED_IN_BOUNDED;
@@ -23,34 +24,11 @@ use super::windows::check_windows;
 use weir_rules::{Period, Rule, SyncMode};
 
 
-/// A rule, and where it was written.
-pub(crate) struct Written {
-    pub(crate) rule: RuleDefinition,
-    places: Places,
-}
 
-/// Where a rule is, and the keys that say whom it concerns.
-pub(super) struct Places {
-    whole: At,
-    keys: [At; 7],
-}
 
-impl Places {
-    fn of(section: &Section<'_>) -> Self {
-        Self {
-            whole: section.at.clone(),
-            keys: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
-                .map(|key| section.at_of(key)),
-        }
-    }
 
-    /// Where `key` is, or would be.
-    fn at_of(&self, key: &str) -> At {
-        let wanted = self.whole.child(key);
-        let found = self.keys.iter().find(|at| at.key == wanted.key);
-        found.cloned().unwrap_or(wanted)
-    }
-}
+
+
 
 /// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
 pub(crate) fn read(

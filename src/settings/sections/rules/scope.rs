@@ -3,7 +3,7 @@
 use crate::maxima;
 use crate::diagnostics::error::Report;
 use crate::schema::section_reader::Section;
-use crate::sections::traffic::Names;
+use crate::sections::names::Names;
 use crate::text::scalars::plain_name;
 use weir_rules::RuleScope;
 

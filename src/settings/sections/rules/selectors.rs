@@ -4,8 +4,8 @@ use crate::diagnostics::error::Report;
 use crate::model::rules::selector::Selector;
 use crate::request::path::EscapedSlashes;
 use crate::schema::section_reader::{Found, Section};
+use crate::sections::names::Names;
 use crate::sections::routes::values::exact_path;
-use crate::sections::traffic::Names;
 use crate::text::scalars::{Wrong, plain_name, shown, wrong};
 use weir_rules::{RuleError, Who};
 

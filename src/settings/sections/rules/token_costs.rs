@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::diagnostics::error::Report;
+use crate::model::routes::llm::model_pattern;
 use crate::schema::section_reader::Section;
-use crate::sections::routes::llm::model_pattern;
 use crate::text::scalars::{Wrong, shown, word, wrong};
 use super::settings::PRICE_MAX;
 use weir_rules::{Money, Price, RuleError, TokenCost};

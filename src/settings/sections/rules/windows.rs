@@ -1,8 +1,8 @@
 //! How much a rule admits and over which time: `windows`, and the other kinds of limits in `kinds`.
 
 use crate::diagnostics::error::Report;
+use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Found, Section};
-use crate::sections::replication::bounded::BoundedConfig;
 use crate::sections::syntax::rule_text;
 use super::{limit_kinds, bounded_mode};
 use super::token_costs::in_unit;

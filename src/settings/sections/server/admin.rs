@@ -5,32 +5,18 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use crate::Redacted;
 use crate::diagnostics::error::Report;
+use crate::model::listeners::{ListenerConfig, clash};
+use crate::model::server::AdminConfig;
 use crate::schema::forms::{ADDRESS, SECRET};
 use crate::schema::section_reader::{Found, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::Text;
 use crate::text::scalars::{secret, socket_addr};
-use super::listeners::{ListenerConfig, clash};
 
-/// The admin API's listener.
-#[derive(Clone, PartialEq, Eq)]
-pub struct AdminConfig {
-    /// Loopback by default; any other address needs a token.
-    pub listen: SocketAddr,
-    /// Bearer token; required on every `/v1/` request when set.
-    pub token: Option<String>,
-}
 
-impl fmt::Debug for AdminConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AdminConfig")
-            .field("listen", &self.listen)
-            .field("token", &Redacted(self.token.is_some()))
-            .finish()
-    }
-}
+
+
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .means("Admin API address. Requires `token` unless loopback.")

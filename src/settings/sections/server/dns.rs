@@ -5,26 +5,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::model::server::DnsConfig;
 use crate::diagnostics::error::{At, Report};
-use crate::operations::json::text;
 use crate::schema::forms::ADDRESS;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
+use crate::text::format::text;
 use crate::text::scalars::socket_addr;
 
-/// How names are looked up.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DnsConfig {
-    /// Name servers; empty: the system's.
-    pub servers: Vec<SocketAddr>,
-    /// Shortest time between two lookups of a name, whatever its TTL.
-    pub ttl_min: Duration,
-    /// Longest.
-    pub ttl_max: Duration,
-    /// Whether SRV records say at which ports servers are.
-    pub srv: bool,
-}
+
 
 impl DnsConfig {
     /// The shortest time is longer than the longest.

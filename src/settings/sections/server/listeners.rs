@@ -5,118 +5,38 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
 
 use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
+use crate::model::listeners::{ClientAuth, TlsVersion, clash, ListenerConfig, TlsConfig, ClientAuthConfig, CertificateConfig};
+use crate::model::proxy::ProxyConfig;
 use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Either, Keys, List, ListOfKeys, Text, Words};
+use crate::sections::names::note_name;
 use crate::sections::syntax::{pem, is_host_name};
-use crate::sections::traffic::note_name;
 use crate::text::scalars::{Wrong, shown, socket_addr, wrong};
-use super::proxy::ProxyConfig;
-use weir_auth::pem::PemSource;
 
 /// Longest name: that of a host, so that names can be made of such.
 const NAME_BYTES_MAX: usize = 253;
 
-/// One address that clients connect to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListenerConfig {
-    /// The unique name by which routes refer to it.
-    pub name: Option<String>,
-    /// The address; port 0 lets the system choose.
-    pub address: SocketAddr,
-    /// The TLS settings; without them, connections are plaintext.
-    pub tls: Option<TlsConfig>,
-    /// Whether every connection begins with a PROXY protocol header, which names the client. Only trusted proxies may
-    /// connect then.
-    pub proxy_protocol: bool,
-}
 
-/// TLS of one listener.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsConfig {
-    /// At least one; the first is for clients that ask for no name or an unknown one.
-    pub certificates: Vec<CertificateConfig>,
-    /// The oldest version that is spoken.
-    pub min_version: TlsVersion,
-    /// Whether and how clients prove who they are (mutual TLS).
-    pub client_auth: Option<ClientAuthConfig>,
-}
 
-/// A certificate and its key.
-#[derive(Clone, PartialEq, Eq)]
-pub struct CertificateConfig {
-    /// The file with the certificate, followed by its chain; or its PEM, as [`PemSource`] tells.
-    pub cert: PathBuf,
-    /// The same of its private key.
-    pub key: PathBuf,
-    /// The names that it is served for, in lower case, `*.` for any one label; empty: those that it says itself.
-    pub hosts: Vec<String>,
-}
 
-/// A version of TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TlsVersion {
-    /// TLS 1.2 (RFC 5246).
-    Tls12,
-    /// TLS 1.3 (RFC 8446).
-    Tls13,
-}
 
-/// The verification of client certificates.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ClientAuthConfig {
-    /// The same of the authorities whose certificates are accepted.
-    pub ca: PathBuf,
-    /// Whether a client may come without one.
-    pub mode: ClientAuth,
-    /// Whether upstreams are told of the certificate, by `X-Forwarded-Client-Cert`.
-    pub forward: bool,
-}
 
-/// Whether a client may come without a certificate. One that is shown has to be valid in any case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientAuth {
-    /// It may not.
-    Required,
-    /// It may.
-    Optional,
-}
 
-impl fmt::Debug for CertificateConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CertificateConfig")
-            .field("cert", &PemSource::from(&*self.cert))
-            .field("key", &PemSource::from(&*self.key))
-            .field("hosts", &self.hosts)
-            .finish()
-    }
-}
 
-impl fmt::Debug for ClientAuthConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientAuthConfig")
-            .field("ca", &PemSource::from(&*self.ca))
-            .field("mode", &self.mode)
-            .field("forward", &self.forward)
-            .finish()
-    }
-}
 
-impl From<SocketAddr> for ListenerConfig {
-    /// A plain listener.
-    fn from(address: SocketAddr) -> Self {
-        Self {
-            name: None,
-            address,
-            tls: None,
-            proxy_protocol: false,
-        }
-    }
-}
+
+
+
+
+
+
+
+
+
 
 pub(crate) static LISTEN: Setting<SocketAddr> = key(
     "listen",
@@ -246,13 +166,7 @@ pub(crate) fn read(
     (listeners, forward_auth)
 }
 
-/// Whether two listeners cannot both have their address.
-#[must_use]
-pub fn clash(a: SocketAddr, b: SocketAddr) -> bool {
-    let same_ip = a.ip().to_canonical() == b.ip().to_canonical();
-    let same_host = same_ip || a.ip().is_unspecified() || b.ip().is_unspecified();
-    a.port() != 0 && a.port() == b.port() && same_host
-}
+
 
 /// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
 pub(crate) fn check_trust(
@@ -328,7 +242,7 @@ fn listener(
     })
 }
 
-fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
+pub(crate) fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
     section.require_elements(
         "certificates",
         "add at least one certificate, with `cert` and `key`",
@@ -363,7 +277,7 @@ fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
     })
 }
 
-fn certificate(mut section: Section<'_>) -> Option<CertificateConfig> {
+pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig> {
     section.require("cert", "set it to a PEM file with the certificate chain");
     section.require("key", "set it to a PEM file with the private key");
     let cert = section.value("cert", pem);
@@ -404,7 +318,7 @@ fn tls_version(text: &str) -> Result<TlsVersion, Wrong> {
     }
 }
 
-fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
+pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
     match text {
         "required" => Ok(ClientAuth::Required),
         "optional" => Ok(ClientAuth::Optional),
@@ -421,44 +335,6 @@ fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
     }
 }
 
-impl ListenerConfig {
-    /// As the file writes it.
-    fn to_json(&self, forward_auth: bool) -> Value {
-        if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol && !forward_auth {
-            return json!(self.address);
-        }
-        json!({
-            "name": self.name,
-            "address": self.address,
-            "tls": self.tls.as_ref().map(TlsConfig::to_json),
-            "proxy_protocol": self.proxy_protocol,
-            "forward_auth": forward_auth.then_some(true),
-        })
-    }
-}
 
-impl TlsConfig {
-    fn to_json(&self) -> Value {
-        let certificate = |one: &CertificateConfig| {
-            json!({
-                "cert": one.cert,
-                "key": one.key,
-                "hosts": one.hosts,
-            })
-        };
-        let auth = self.client_auth.as_ref();
-        json!({
-            "certificates": self.certificates.iter().map(certificate).collect::<Value>(),
-            "min_version": match self.min_version {
-                TlsVersion::Tls12 => "1.2",
-                TlsVersion::Tls13 => "1.3",
-            },
-            "client_ca": auth.map(|auth| &auth.ca),
-            "client_auth": auth.map(|auth| match auth.mode {
-                ClientAuth::Required => "required",
-                ClientAuth::Optional => "optional",
-            }),
-            "forward_client_cert": auth.map(|auth| auth.forward),
-        })
-    }
-}
+
+

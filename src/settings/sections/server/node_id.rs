@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::diagnostics::error::{At, Origin, Report};
-use crate::load::resolve::Surroundings;
+use crate::model::surroundings::Surroundings;
 use crate::schema::forms::NODE_NAME;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, key};

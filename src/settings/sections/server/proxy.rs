@@ -6,89 +6,25 @@ use http::HeaderName;
 use ipnet::IpNet;
 use serde_json::json;
 
+use crate::model::proxy::{HeaderCase, ProxyConfig, ClientIpHeader};
 use crate::diagnostics::error::did_you_mean;
-use crate::load::resolve::Surroundings;
-use crate::model::proxy::ClientIpHeader;
-use crate::operations::json::text;
+use crate::model::surroundings::Surroundings;
 use crate::schema::forms::{HEADER_NAME, NETWORK};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words};
 use crate::sections::routes::values::header_name;
 use crate::sections::syntax::network;
+use crate::text::format::text;
 use crate::text::scalars::{Wrong, shown, wrong};
 
-/// Bounds and timeouts of the request path.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProxyConfig {
-    /// Worker threads, each with its own listener and upstream pools.
-    pub workers: usize,
-    /// Largest request line in bytes.
-    pub request_line_bytes_max: usize,
-    /// Largest request head in bytes.
-    pub header_bytes_max: usize,
-    /// Most request headers.
-    pub headers_max: usize,
-    /// Largest request body in bytes; `None`: no limit.
-    pub body_bytes_max: Option<u64>,
-    /// Longest wait for a request head.
-    pub header_read_timeout: Duration,
-    /// Longest wait for more of a request body, and the time over which its rate is taken.
-    pub body_timeout: Duration,
-    /// Least bytes a second of a request body, while it is waited for; 0: any.
-    pub body_rate_min: u32,
-    /// Longest time for which what a client still sends is discarded once its request was refused.
-    pub discard_timeout: Duration,
-    /// Longest time in which a client takes nothing of its response, and the time over which its rate is taken.
-    pub send_timeout: Duration,
-    /// Least bytes a second that a client takes of what waits for it; 0: any.
-    pub send_rate_min: u32,
-    /// Longest time between two requests on a connection.
-    pub keep_alive_timeout: Duration,
-    /// Longest time in which neither side of a tunnel says anything.
-    pub tunnel_timeout: Duration,
-    /// Most connections per node; more wait in the kernel's backlog.
-    pub connections_max: usize,
-    /// Most connections per client address, or IPv6 network of 64 bits; `None`: no limit.
-    pub connections_per_client_max: Option<usize>,
-    /// Memory budget of the process in bytes; `None`: derived from the cgroup limit.
-    pub memory_bytes_max: Option<u64>,
-    /// Addresses whose forwarding headers and PROXY headers are believed.
-    pub trusted_proxies: Vec<ipnet::IpNet>,
-    /// The header by which they say whom they speak for.
-    pub client_ip_header: ClientIpHeader,
-    /// How long a node that was asked to stop serves on, not ready any more, until it does.
-    pub drain_delay: Duration,
-    /// How long a stop waits for what is in flight.
-    pub drain_timeout: Duration,
-    /// How names of response header fields are written over HTTP/1.
-    pub header_case: HeaderCase,
-    /// Adds `Via` to requests.
-    pub request_via: bool,
-    /// Adds `X-Weir-Node` and `X-Weir-Window` to responses: for tests and demonstrations.
-    pub debug_headers: bool,
-}
 
-/// How names of header fields are written where their case is free (RFC 9110 §5.1).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HeaderCase {
-    /// `x-ratelimit-limit-minute`, as HTTP/2 has them.
-    #[default]
-    Lower,
-    /// `X-RateLimit-Limit-Minute`, as nginx and Kong write them.
-    Title,
-}
 
-impl HeaderCase {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Lower => "lower",
-            Self::Title => "title",
-        }
-    }
-}
 
-fn header_case(text: &str) -> Result<HeaderCase, Wrong> {
+
+
+
+pub(crate) fn header_case(text: &str) -> Result<HeaderCase, Wrong> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
     all.into_iter().find(|case| case.name() == text).map_or_else(
         || {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamTls};
-use crate::operations::json::text;
+use crate::text::format::text;
 use super::values::PROTOCOLS;
 
 impl UpstreamConfig {

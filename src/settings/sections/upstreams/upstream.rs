@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::diagnostics::error::Report;
-use crate::load::resolve::Surroundings;
+use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::load_balancing::Balance;
 use crate::model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol, UpstreamTls};
 use crate::schema::section_reader::{Element, Found, Section};

@@ -9,16 +9,25 @@ use std::collections::HashSet;
 use std::hash::Hash;
 
 use crate::diagnostics::error::{At, Report};
-use crate::load::layer::{Node, Value};
-use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
-use crate::model::routes::policies::RouteTerms;
-use crate::model::routes::route::{HeaderMatch, PathMatch, QueryMatch, RouteConfig, RouteMatch, RoutingConfig, ValueMatch};
+use crate::model::routes::basic_auth::BasicAuth;
+use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
+use crate::model::routes::external_auth::ExternalAuth;
+use crate::model::routes::llm::{model_pattern, LlmConfig};
+use crate::model::routes::pattern::{plain_beginning, PatternError, literal_prefix};
+use crate::model::routes::policies::{Origins, IpRestriction, CorrelationId, OriginMatch, IdGenerator, CorsConfig, SessionCookie, RouteTerms};
+use crate::model::routes::route::{Forward, RouteAction, UpstreamHost, HeaderMatch, PathMatch, QueryMatch, RouteConfig, RouteMatch, RoutingConfig, ValueMatch};
+use crate::model::routes::template::Circumstances;
+use crate::model::routes::user_agents::{AgentPattern, UserAgents};
+use crate::operations::quota::{QuotaOmission, QuotaRule, CredentialType};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::consumers::consumer;
-use crate::sections::traffic::Names;
+use crate::sections::names::Names;
+use crate::sections::routes::conflicts::report_ambiguous;
+use crate::sections::routes::passthrough::check_passthrough;
+use crate::sections::routes::values::refused_header;
 use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
+use crate::tree::{Node, Value};
 use super::settings as keys;
-use super::llm::LlmConfig;
 use super::values::{compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, path_start, pattern, scheme, value_pattern};
 use weir_auth::AuthConfig;
 
@@ -62,7 +71,7 @@ pub(crate) fn all_routes(
     root.reject_null(&["all_routes"]);
     let mut section = root.section("all_routes");
     let all = AllRoutes {
-        auth: consumer::auth(&mut section, names, report).flatten(),
+        auth: crate::sections::consumers::auth::auth(&mut section, names, report).flatten(),
         terms: reader.terms(&mut section, &RouteTerms::default(), &mut names.upstreams_wanted),
         request_headers: reader.header_changes(&mut section, "request_headers"),
         request_query: reader.query_changes(&mut section, "request_query"),
@@ -289,3 +298,31 @@ pub(crate) fn check_count(report: &Report, at: &At, count: usize, most: usize, w
         );
     }
 }
+
+impl RouteConfig {
+    /// The route `default`, which leads every request to `upstream`, with what is said of all routes.
+    pub(crate) fn catch_all(upstream: &str, all: &AllRoutes) -> Self {
+        Self {
+            name: "default".to_owned(),
+            hosts: Vec::new(),
+            listeners: Vec::new(),
+            matches: vec![RouteMatch::default()],
+            action: RouteAction::Forward(Forward {
+                upstream: upstream.to_owned(),
+                path: None,
+                forwarded_prefix: false,
+                host: UpstreamHost::Preserved,
+                headers: all.request_headers.clone().unwrap_or_default(),
+                own_headers: HeaderChanges::default(),
+                query: all.request_query.clone().unwrap_or_default(),
+                response_timeout: None,
+                total_timeout: None,
+                mirrors: Vec::new(),
+            }),
+            auth: all.auth.clone(),
+            response_headers: all.response_headers.clone().unwrap_or_default(),
+            terms: all.terms.clone(),
+        }
+    }
+}
+

@@ -3,13 +3,12 @@
 use http::{HeaderName, Method, StatusCode};
 
 use crate::diagnostics::error::did_you_mean;
-use crate::model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
+use crate::model::routes::basic_auth::BasicAuth;
+use crate::model::routes::external_auth::ExternalAuth;
+use crate::model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie};
 use crate::model::routes::user_agents::{AgentPattern, UserAgents};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::sections::routes::policy_settings as keys;
-use crate::sections::routes::basic_auth::BasicAuth;
-use crate::sections::routes::external_auth::ExternalAuth;
-use crate::sections::routes::session_cookie::SessionCookie;
 use crate::sections::routes::values::{changed_header, error_status, header_name, method, one_line, origin, pattern};
 use crate::sections::syntax::network;
 use crate::text::scalars::{Wrong, shown, wrong};
@@ -135,7 +134,7 @@ impl Reader<'_> {
         let is_printed_denylist = section.peek("deny").is_some_and(|deny| !deny.is_empty())
             && section
                 .peek("allow")
-                .is_some_and(|allow| matches!(allow.value, crate::load::layer::Value::List(_)))
+                .is_some_and(|allow| matches!(allow.value, crate::tree::Value::List(_)))
             && section.has("status")
             && section.has("message");
         if !is_printed_denylist {

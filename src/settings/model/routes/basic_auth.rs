@@ -1,0 +1,51 @@
+//! TODO: the job of this module.
+
+
+use std::sync::Arc;
+use http::HeaderValue;
+use serde_json::{Value, json};
+use weir_auth::HtpasswdUser;
+use crate::sections::routes::basic_auth::user;
+
+/// The users that may call a route. They are not consumers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BasicAuth {
+    /// The realm of the challenge.
+    pub realm: String,
+    /// Sorted by name, without duplicates.
+    users: Arc<[HtpasswdUser]>,
+}
+
+impl BasicAuth {
+    /// Returns the users in the order of their names. Routes that inherit them from `all_routes` return the same slice.
+    pub(crate) fn users(&self) -> &[HtpasswdUser] {
+        &self.users
+    }
+
+    /// The user called `name`, or as `Err` another one, whose hash takes about as long to verify.
+    ///
+    /// # Errors
+    /// There is no such user.
+    pub fn user(&self, name: &[u8]) -> Result<&HtpasswdUser, Option<&HtpasswdUser>> {
+        let found = self
+            .users
+            .binary_search_by(|user| user.name().as_bytes().cmp(name));
+        found
+            .map(|index| &self.users[index])
+            .map_err(|_| self.users.first())
+    }
+
+    /// The value of `WWW-Authenticate` (RFC 7617 §2).
+    #[must_use]
+    pub fn challenge(&self) -> HeaderValue {
+        let realm = self.realm.replace('\\', r"\\").replace('"', "\\\"");
+        HeaderValue::try_from(format!("Basic realm=\"{realm}\"")).unwrap_or(HeaderValue::from_static("Basic"))
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        let line = |user: &HtpasswdUser| format!("{}:{}", user.name(), user.hash());
+        json!({"realm": self.realm, "users": self.users.iter().map(line).collect::<Value>()})
+    }
+}
+

@@ -1,0 +1,57 @@
+//! TODO: the job of this module.
+
+
+use std::fmt;
+use std::time::Duration;
+use http::uri::PathAndQuery;
+use http::{HeaderName, Method};
+use serde_json::{Value, json};
+use crate::sections::routes::external_auth::{path, sign_in};
+use crate::sections::routes::values::method;
+use crate::text::format::text;
+
+/// A subrequest that must succeed before a request is counted and forwarded.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExternalAuth {
+    /// The name of the upstream that receives the subrequest.
+    pub upstream: String,
+    /// The path and query of the subrequest.
+    pub path: PathAndQuery,
+    /// The method of the subrequest.
+    pub method: Method,
+    /// The timeout for the response headers, including retries.
+    pub timeout: Duration,
+    /// Response headers that replace the client's request headers of the same name.
+    pub copy_headers: Vec<HeaderName>,
+    /// The redirect target after a 401, with the placeholders `{method}`, `{scheme}`, `{host}` and `{uri}`.
+    pub sign_in: Option<String>,
+}
+
+/// Omits the query, which may hold a secret.
+impl fmt::Debug for ExternalAuth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ExternalAuth")
+            .field("upstream", &self.upstream)
+            .field("path", &self.path.path())
+            .field("method", &self.method)
+            .field("timeout", &self.timeout)
+            .field("copy_headers", &self.copy_headers)
+            .field("sign_in", &self.sign_in)
+            .finish()
+    }
+}
+
+impl ExternalAuth {
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "upstream": self.upstream,
+            "path": self.path.as_str(),
+            "method": self.method.as_str(),
+            "timeout": text(self.timeout),
+            "copy_headers": self.copy_headers.iter().map(HeaderName::as_str).collect::<Value>(),
+            "sign_in": self.sign_in,
+        })
+    }
+}
+

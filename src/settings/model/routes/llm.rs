@@ -1,0 +1,34 @@
+//! TODO: the job of this module.
+
+
+use std::collections::BTreeMap;
+use serde_json::{Value, json};
+use crate::text::scalars::{Wrong, shown, wrong};
+
+/// The `llm` settings of a route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LlmConfig {
+    /// Whether Weir asks for the usage of chat streams.
+    pub include_usage: bool,
+    /// The upstream of each allowed name or pattern. Empty if all models are allowed.
+    pub models: BTreeMap<String, String>,
+}
+
+impl LlmConfig {
+    pub(crate) fn to_json(&self) -> Value {
+        let models = Some(&self.models).filter(|models| !models.is_empty());
+        json!({"include_usage": self.include_usage, "models": models})
+    }
+}
+
+/// Validates the name of a model, which can end in `*`.
+pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
+    if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
+        return wrong(
+            format!("invalid model `{}`", shown(text)),
+            "write its name, or the start of its name followed by `*`",
+        );
+    }
+    Ok(())
+}
+

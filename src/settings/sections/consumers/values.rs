@@ -1,0 +1,67 @@
+//! TODO: the job of this module.
+
+
+use std::collections::HashMap;
+use serde_json::Value;
+use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
+use crate::text::scalars::{reject_placeholder, Wrong, shown, wrong};
+use super::api_keys::expiry_of_each;
+use super::auth::{auth, auth_to_json};
+use weir_auth::CredentialHash;
+
+/// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
+pub(super) const NAME_BYTES_MAX: usize = 128;
+
+pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
+    credential(text, None)
+}
+
+/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
+pub(super) fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
+    if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
+        reject_placeholder(secret)?;
+        return Ok(match username {
+            Some(username) => CredentialHash::of_password(username, secret),
+            None => CredentialHash::of_key(secret.as_bytes()),
+        });
+    }
+    text.parse().or_else(|error: weir_auth::NoHash| {
+        wrong(
+            error.to_string(),
+            "use `sha256:` and 64 hex digits; `weir keygen api-key` creates a key and its hash, or hashes \
+             an existing key with --stdin",
+        )
+    })
+}
+
+/// Reads the name of a consumer, or an id.
+pub(crate) fn consumer_name(text: &str) -> Result<String, Wrong> {
+    let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
+        Ok(text.to_owned())
+    } else {
+        let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
+        wrong(
+            problem,
+            format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
+        )
+    }
+}
+
+/// Reads the name of a group. Upstreams get them in one list.
+pub(crate) fn group_name(text: &str) -> Result<String, Wrong> {
+    match text.contains(',') {
+        true => wrong(
+            format!("group name `{}` contains a comma", shown(text)),
+            "remove the comma, which separates groups in headers",
+        ),
+        false => consumer_name(text),
+    }
+}
+
+/// Texts as a file would list them; null for none.
+pub(super) fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
+    let texts: Vec<Value> = texts.map(Into::into).collect();
+    Some(texts).filter(|texts| !texts.is_empty()).into()
+}
+

@@ -1,0 +1,68 @@
+//! TODO: the job of this module.
+
+
+use std::fmt::Write as _;
+use std::time::Duration;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use sha2::Digest as _;
+use serde_json::Value;
+use humantime::format_duration;
+use weir_rules::{Period, NodeId};
+use weir_auth::Consumer;
+
+/// Stands for an optional secret where it would be printed.
+pub(crate) struct Redacted(bool);
+
+impl fmt::Debug for Redacted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0 { "(redacted)" } else { "None" })
+    }
+}
+
+
+pub(crate) fn without_nulls(value: Value) -> Value {
+    match value {
+        Value::Object(entries) => entries
+            .into_iter()
+            .filter(|(_, value)| !value.is_null())
+            .map(|(key, value)| (key, without_nulls(value)))
+            .collect(),
+        Value::Array(values) => values.into_iter().map(without_nulls).collect(),
+        other => other,
+    }
+}
+
+/// The period as the file writes it.
+pub(crate) fn period_text(period: Period) -> String {
+    match period {
+        Period::Second => "second".to_owned(),
+        Period::Minute => "minute".to_owned(),
+        Period::Hour => "hour".to_owned(),
+        Period::Day => "day".to_owned(),
+        Period::Month => "month".to_owned(),
+        Period::Year => "year".to_owned(),
+        Period::Every(_) if period.is_billing() => period.to_string(),
+        // Without the spaces that humantime puts between units, so that it can be read back.
+        Period::Every(millis) => text(Duration::from_millis(millis.get())).replace(' ', ""),
+    }
+}
+
+pub(crate) fn text(duration: Duration) -> String {
+    format_duration(duration).to_string()
+}
+
+/// The same, or `word` for none.
+pub(crate) fn text_or(duration: Option<Duration>, word: &str) -> Value {
+    duration.map_or_else(|| word.to_owned(), text).into()
+}
+
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        write!(text, "{byte:02x}").expect("a String takes every text");
+        text
+    })
+}
+

@@ -1,0 +1,32 @@
+//! TODO: the job of this module.
+
+
+use crate::diagnostics::error::ConfigError;
+use crate::load::layer::Layer;
+
+/// More warnings than this would bury the log at every reload.
+pub(super) const WARNINGS_MAX: usize = 100;
+
+pub(super) struct Warnings<'l> {
+    layer: &'l Layer,
+    found: Vec<ConfigError>,
+}
+
+impl Warnings<'_> {
+    fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
+        if self.found.len() >= WARNINGS_MAX {
+            return;
+        }
+        let warning = ConfigError {
+            origin: self.layer.origin_of(key),
+            key: key.to_owned(),
+            problem: problem.into(),
+            remedy: remedy.to_owned(),
+        };
+        // Overrides repeat the settings of their rule.
+        if !self.found.contains(&warning) {
+            self.found.push(warning);
+        }
+    }
+}
+
