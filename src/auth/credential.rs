@@ -125,7 +125,7 @@ pub(super) struct Held {
 
 impl Held {
     /// Returns its name, or as much of a key's hash as tells it apart.
-    fn identifier(&self) -> HeaderValue {
+    pub(crate) fn identifier(&self) -> HeaderValue {
         let value = match &self.name {
             Some(name) => HeaderValue::from_str(name),
             None => {

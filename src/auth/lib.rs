@@ -32,4 +32,3 @@ pub use jwt::token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
 pub use policy::AuthConfig;
 pub use rejection::{Rejection, TokenRejection, Unproven};
 
-use weir_rules::Who;

@@ -21,23 +21,23 @@
     )
 )]
 
-mod tree;
-mod model;
-mod operations;
-mod sections;
-mod schema;
-mod load;
-pub mod request;
-mod text;
 mod diagnostics;
 pub mod document;
-pub mod yaml;
+mod load;
 #[doc(hidden)]
 pub mod maxima;
+mod model;
+mod operations;
 mod reference;
+pub mod request;
+mod schema;
+mod sections;
 #[cfg(test)]
 mod tests;
+mod text;
+mod tree;
 mod warnings;
+pub mod yaml;
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -52,25 +52,38 @@ pub use load::layer::Layer;
 pub use load::yaml_parser::{Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use model::config::Config;
 pub use model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
-pub use model::limits::{LimitsConfig, KEPT_WINDOW_MIN, SnapshotConfig, TableSizeOrigin};
-pub use model::listeners::{CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash};
-pub use model::observability::{LogConfig, AccessLogConfig, AccessLogFormat, AccessLogPath, TracingConfig};
+pub use model::limits::{KEPT_WINDOW_MIN, LimitsConfig, SnapshotConfig, TableSizeOrigin};
+pub use model::listeners::{
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
+};
+pub use model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath, LogConfig, TracingConfig};
 pub use model::proxy::{ClientIpHeader, DownstreamConfig, HeaderCase, ProxyConfig};
-pub use model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig, RatelimitConfig};
-pub use model::replication::{ClusterConfig, SyncConfig, BoundedConfig};
+pub use model::ratelimit::{
+    DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig, RatelimitConfig,
+};
+pub use model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 pub use model::routes::basic_auth::BasicAuth;
 pub use model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 pub use model::routes::external_auth::ExternalAuth;
 pub use model::routes::llm::LlmConfig;
 pub use model::routes::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
-pub use model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie};
-pub use model::routes::route::{FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, PartAction, PathChange, PathMatch, QueryMatch, Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, UrlScheme, ValueMatch};
+pub use model::routes::policies::{
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+};
+pub use model::routes::route::{
+    FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, PartAction, PathChange, PathMatch, QueryMatch,
+    Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, UrlScheme,
+    ValueMatch,
+};
 pub use model::routes::template::{Circumstances, Template};
 pub use model::routes::user_agents::{AgentPattern, UserAgents};
 pub use model::server::{AdminConfig, DnsConfig, ReloadConfig};
 pub use model::surroundings::Surroundings;
 pub use model::upstreams::load_balancing::{Balance, HashBy, NoBalance};
-pub use model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol, UpstreamTls};
+pub use model::upstreams::upstream::{
+    EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
+    UpstreamTls,
+};
 pub use operations::cluster_digest::has_other_identities;
 pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 pub use reference::json_schema::json_schema;
@@ -78,20 +91,20 @@ pub use reference::rule_object::{rule_object_schema, rule_of_object};
 pub use sections::rules::bounded_mode::LONG_WINDOW;
 pub use text::scalars::shown;
 pub use tree::{Entry, Node, Value};
+use weir_auth::Consumer;
 pub use weir_auth::pem::PemSource;
+use weir_rules::NodeId;
 pub use weir_rules::WithoutShare;
 pub use yaml::Bounds;
-use weir_auth::Consumer;
-use weir_rules::NodeId;
 
+#[doc(hidden)]
+pub use load::secrets::SecretSources;
+#[cfg(test)]
+pub(crate) use load::yaml_parser::BOUNDS;
 #[doc(hidden)]
 pub use model::counter_names::CounterNames;
 #[doc(hidden)]
 pub use model::extensions::Extensions;
-#[cfg(test)]
-pub(crate) use load::yaml_parser::BOUNDS;
-#[doc(hidden)]
-pub use sections::routes::values::refused_header;
 #[doc(hidden)]
 pub use model::rules::definition::RuleDefinition;
 #[doc(hidden)]
@@ -101,12 +114,4 @@ pub use model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, 
 #[doc(hidden)]
 pub use model::rules::selector::Selector;
 #[doc(hidden)]
-pub use load::secrets::SecretSources;
-
-
-
-
-
-
-
-
+pub use sections::routes::values::refused_header;

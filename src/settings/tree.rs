@@ -1,9 +1,8 @@
 //! TODO: the job of this module.
 
-
+use crate::diagnostics::error::{At, ConfigError, Origin};
 use std::fmt;
 use std::sync::Arc;
-use crate::diagnostics::error::{At, ConfigError, Origin};
 
 /// One value and where it was written.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,14 +66,14 @@ impl Node {
         }
     }
 
-    fn list(origin: Origin, nodes: Vec<Self>) -> Self {
+    pub(crate) fn list(origin: Origin, nodes: Vec<Self>) -> Self {
         Self {
             origin,
             value: Value::List(nodes),
         }
     }
 
-    fn scalars(origin: &Origin, texts: &[String]) -> Self {
+    pub(crate) fn scalars(origin: &Origin, texts: &[String]) -> Self {
         let nodes = texts.iter().map(|text| Self::scalar(origin.clone(), text));
         Self::list(origin.clone(), nodes.collect())
     }
@@ -140,7 +139,7 @@ impl Node {
     }
 
     /// Puts `node` at `path`, making the maps on the way.
-    fn put(&mut self, path: &[&str], node: Self) {
+    pub(crate) fn put(&mut self, path: &[&str], node: Self) {
         let Some((key, rest)) = path.split_first() else {
             *self = node;
             return;
@@ -163,7 +162,7 @@ impl Node {
         entries[index].node.put(rest, node);
     }
 
-    fn over(self, lower: Self) -> Self {
+    pub(crate) fn over(self, lower: Self) -> Self {
         match (self.value, lower.value) {
             (Value::Map(upper), Value::Map(mut under)) => {
                 for entry in upper {
@@ -187,4 +186,3 @@ impl Node {
         }
     }
 }
-

@@ -56,15 +56,18 @@ impl fmt::Debug for Claims {
 }
 
 impl RequiredClaim {
-    pub(crate) fn new(name: String, values: Vec<String>) -> Self {
+    #[doc(hidden)]
+    pub fn new(name: String, values: Vec<String>) -> Self {
         Self { name, values }
     }
 
-    pub(crate) fn name(&self) -> &str {
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
         &self.name
     }
 
-    pub(crate) fn values(&self) -> &[String] {
+    #[doc(hidden)]
+    pub fn values(&self) -> &[String] {
         &self.values
     }
 

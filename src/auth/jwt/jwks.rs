@@ -98,12 +98,17 @@ impl fmt::Display for KeysUrl {
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct FetchOptions {
     /// Set if the URL is a discovery document, which must name this issuer.
-    pub(crate) discovered_issuer: Option<String>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) bearer_token_file: Option<PathBuf>,
+    discovered_issuer: Option<String>,
+    ca: Option<PathBuf>,
+    bearer_token_file: Option<PathBuf>,
 }
 
 impl FetchOptions {
+    #[doc(hidden)]
+    pub fn new(discovered_issuer: Option<String>, ca: Option<PathBuf>, bearer_token_file: Option<PathBuf>) -> Self {
+        Self { discovered_issuer, ca, bearer_token_file }
+    }
+
     /// Whether the URL is an OIDC discovery document instead of a JWKS.
     #[must_use]
     pub fn is_discovery(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use super::token::Token;
 
+/// The part of an issuer name that stands for the tenant.
 pub const PLACEHOLDER: &str = "{tenantid}";
 
 /// The tenant that a token claims to belong to.

@@ -1,6 +1,5 @@
 //! Remedies for the vocabulary and file formats of other gateways.
 
-
 /// Keys of Weir, each with the names that other products use.
 const SYNONYMS: [(&str, &[&str]); 11] = [
     (
@@ -25,8 +24,6 @@ pub(crate) fn synonym(unknown: &str, known: &[&str]) -> Option<&'static str> {
     let found = synonyms.find(|(key, others)| known.contains(key) && others.contains(&unknown));
     found.map(|(key, _)| *key)
 }
-
-
 
 /// Returns the remedy for an `algorithm` that Weir configures with other keys or names.
 pub(crate) fn algorithm(text: &str) -> &'static str {

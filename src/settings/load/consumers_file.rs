@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use super::layer::Layer;
+use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
 use crate::tree::{Entry, Node, Value};
-use super::yaml_parser;
-use super::layer::Layer;
 
 /// Largest file of consumers: a hundred thousand with a key each, and room to spare.
 pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;

@@ -5,13 +5,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::tree::{Node, Value};
-use crate::diagnostics::suggestions;
+use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
+use crate::diagnostics::suggestions;
 use crate::schema::setting::Absent;
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
-use super::yaml_parser;
+use crate::tree::{Node, Value};
 
 /// What one source says: some of the settings, unchecked. Layers are laid over one another and then
 /// read and checked by [`crate::Config::resolve`].
@@ -25,14 +25,6 @@ pub struct Layer {
     /// The files that secrets were read from.
     pub(crate) secret_files: Vec<PathBuf>,
 }
-
-
-
-
-
-
-
-
 
 impl Default for Layer {
     fn default() -> Self {
@@ -219,28 +211,6 @@ impl Layer {
 }
 
 impl Node {
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
-    
-
     fn differs_from_default(&self, values: Values, absent: Absent) -> bool {
         if let Value::Map(entries) = &self.value {
             return entries.iter().any(|entry| match values.child(&entry.key) {
@@ -253,12 +223,6 @@ impl Node {
         let is_default = matches!(absent, Absent::Is(default) if text.as_deref() == Some(default.trim_matches(['[', ']'])));
         !self.is_empty() && !is_default && !matches!(text.as_deref(), Some("off" | "false"))
     }
-
-    
-
-    
-
-    
 }
 
 /// Recognizes a file in another format, which would otherwise produce an error for each key.
@@ -284,4 +248,3 @@ pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
         })
     })
 }
-

@@ -1,33 +1,35 @@
 //! A merged layer to a [`Config`], or everything that is wrong with it.
 
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::borrow::Borrow;
 use std::fmt;
 use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use crate::{load, Config};
+use super::layer::Layer;
 use crate::diagnostics::error::{ConfigErrors, Report};
 use crate::model::proxy::DownstreamConfig;
 use crate::model::surroundings::Surroundings;
 use crate::schema::section_reader::Section;
-use crate::sections::traffic;
 use crate::sections::limiter::{limits, ratelimit, snapshot};
 use crate::sections::names::Names;
 use crate::sections::observability::{access_log, log, tracing};
 use crate::sections::replication::{bounded, cluster, sync};
 use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, reload};
 use crate::sections::syntax::path;
-use super::layer::Layer;
+use crate::sections::traffic;
+use crate::{Config, load};
 use weir_auth::Consumer;
 use weir_rules::NodeId;
-
-
 
 /// Reads and checks a whole configuration.
 pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
     let report = Report::default();
-    let mut root = Section::open(&layer.root, crate::diagnostics::key_path::KeyPath::default(), &report);
+    let mut root = Section::open(
+        &layer.root,
+        crate::diagnostics::key_path::KeyPath::default(),
+        &report,
+    );
     let node_id = node_id::read(&mut root, surroundings, &report);
     let mut names = Names::default();
     let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
@@ -128,4 +130,3 @@ impl Config {
         Self::resolve(Layer::from_yaml(name, text)?, &Surroundings::default())
     }
 }
-

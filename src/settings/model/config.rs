@@ -1,30 +1,29 @@
 //! TODO: the job of this module.
 
-
-use std::collections::HashSet;
-use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use weir_rules::{Rule, CountBy, SyncMode, NodeId};
-use http::HeaderName;
-use crate::model::rules::definition::RuleDefinition;
-use crate::PemSource;
-use crate::model::proxy::DownstreamConfig;
-use crate::model::routes::route::{RouteConfig, RoutingConfig};
-use crate::model::upstreams::upstream::UpstreamConfig;
 use super::kubernetes::{KubernetesConfig, TenancyConfig};
-use super::limits::{TableSizeOrigin, LimitsConfig};
+use super::limits::{LimitsConfig, TableSizeOrigin};
 use super::listeners::ListenerConfig;
-use super::observability::{TracingConfig, AccessLogConfig, LogConfig};
+use super::observability::{AccessLogConfig, LogConfig, TracingConfig};
 use super::proxy::ProxyConfig;
 use super::ratelimit::RatelimitConfig;
-use super::replication::{BoundedConfig, SyncConfig, ClusterConfig};
-use super::server::{ReloadConfig, DnsConfig, AdminConfig};
-use weir_auth::Consumer;
+use super::replication::{BoundedConfig, ClusterConfig, SyncConfig};
+use super::server::{AdminConfig, DnsConfig, ReloadConfig};
+use crate::PemSource;
 #[doc(hidden)]
 use crate::model::counter_names::CounterNames;
 #[doc(hidden)]
 use crate::model::extensions::Extensions;
+use crate::model::proxy::DownstreamConfig;
+use crate::model::routes::route::{RouteConfig, RoutingConfig};
+use crate::model::rules::definition::RuleDefinition;
+use crate::model::upstreams::upstream::UpstreamConfig;
+use http::HeaderName;
+use std::collections::HashSet;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use weir_auth::Consumer;
+use weir_rules::{CountBy, NodeId, Rule, SyncMode};
 
 /// Everything a node needs to know, checked: holding one means it is valid.
 #[derive(Clone, Debug, PartialEq)]
@@ -85,7 +84,6 @@ pub struct Config {
     pub table_size_origin: TableSizeOrigin,
 }
 
-
 impl Config {
     /// The files beside its own that a configuration may be refused for, or is made of: those of TLS to upstreams, and that
     /// of consumers.
@@ -103,7 +101,6 @@ impl Config {
     }
 }
 
-
 impl Config {
     /// Returns the name of the header in which trusted proxies send the client's address.
     #[must_use]
@@ -112,7 +109,6 @@ impl Config {
         single.map_or(self.proxy.client_ip_header.name(), HeaderName::as_str)
     }
 }
-
 
 impl Config {
     /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of these
@@ -140,7 +136,6 @@ impl Config {
     }
 }
 
-
 impl Config {
     /// Returns the rule or tier called `name`.
     #[must_use]
@@ -148,7 +143,6 @@ impl Config {
         self.limits.rules.iter().find(|rule| rule.name == name)
     }
 }
-
 
 impl Config {
     /// Whether some rule is bounded from the start.
@@ -165,4 +159,3 @@ impl Config {
         rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) != SyncMode::Local)
     }
 }
-

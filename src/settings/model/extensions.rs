@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-
 use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
 use weir_auth::KeyExpiries;
@@ -45,6 +44,4 @@ impl Extensions {
         self.idle_timeouts.extend(others.idle_timeouts);
         self.llm_routes.extend(others.llm_routes);
     }
-
-    
 }

@@ -1,10 +1,8 @@
 //! TODO: the job of this module.
 
-
+use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use ipnet::IpNet;
-use crate::sections::server::kubernetes::controller;
 
 /// The settings of the Kubernetes controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,4 +61,3 @@ pub struct TenancyConfig {
     /// The annotation and label keys that a Gateway may set on its Service.
     pub gateway_keys: Vec<String>,
 }
-

@@ -1,14 +1,11 @@
 //! TODO: the job of this module.
 
-
+use crate::model::rules::definition::RuleDefinition;
+use crate::text::format::text;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use crate::model::rules::definition::RuleDefinition;
-use crate::sections::limiter::snapshot;
-use crate::sections::syntax::{path, overflow};
-use crate::text::format::text;
-use weir_rules::{HeaderSettings, IpPrefixes, Overflow, Who};
 use std::time::Duration;
+use weir_rules::{HeaderSettings, IpPrefixes, Overflow, Who};
 
 /// The rules and the bounds of counting.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +30,6 @@ pub struct LimitsConfig {
     pub rules: Vec<RuleDefinition>,
 }
 
-
 /// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
 pub const KEPT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
 
@@ -53,7 +49,6 @@ impl SnapshotConfig {
     }
 }
 
-
 /// Whether `limits.max_keys` was written, even with its default value.
 ///
 /// All values are equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
@@ -67,4 +62,3 @@ impl PartialEq for TableSizeOrigin {
         true
     }
 }
-

@@ -1,13 +1,11 @@
 //! TODO: the job of this module.
 
-
+use crate::schema::setting::key;
+use serde_json::{Value, json};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use serde_json::{Value, json};
-use crate::schema::setting::key;
 use weir_auth::pem::PemSource;
-use crate::sections::server::listeners::{certificate, client_auth, tls};
 
 /// One address that clients connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +114,7 @@ pub fn clash(a: SocketAddr, b: SocketAddr) -> bool {
 
 impl ListenerConfig {
     /// As the file writes it.
-    fn to_json(&self, forward_auth: bool) -> Value {
+    pub(crate) fn to_json(&self, forward_auth: bool) -> Value {
         if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol && !forward_auth {
             return json!(self.address);
         }
@@ -155,4 +153,3 @@ impl TlsConfig {
         })
     }
 }
-

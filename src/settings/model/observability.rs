@@ -1,12 +1,9 @@
 //! TODO: the job of this module.
 
-
-use std::path::PathBuf;
-use std::fmt;
-use serde_json::json;
-use crate::sections::observability::access_log::format;
 use crate::schema::values::Values::Text;
-use crate::sections::syntax::path;
+use serde_json::json;
+use std::fmt;
+use std::path::PathBuf;
 
 /// Logging.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +13,6 @@ pub struct LogConfig {
     /// One JSON object a line instead of text.
     pub json: bool,
 }
-
 
 /// What is written of requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +57,6 @@ impl fmt::Display for AccessLogPath {
     }
 }
 
-
 /// Traces by OpenTelemetry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracingConfig {
@@ -70,4 +65,3 @@ pub struct TracingConfig {
     /// How many of a thousand requests are traced that begin a trace.
     pub sample_permille: u32,
 }
-

@@ -1,9 +1,7 @@
 //! Who a client is: which header names it.
 
-use std::time::Duration;
 use http::HeaderName;
-
-use crate::sections::server::proxy::header_case;
+use std::time::Duration;
 
 /// The header by which trusted proxies say whom they speak for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,8 +34,6 @@ pub struct DownstreamConfig {
     /// The indices of the listeners with `forward_auth`.
     pub forward_auth: Vec<usize>,
 }
-
-
 
 /// Bounds and timeouts of the request path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,11 +97,10 @@ pub enum HeaderCase {
 }
 
 impl HeaderCase {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Lower => "lower",
             Self::Title => "title",
         }
     }
 }
-

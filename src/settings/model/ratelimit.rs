@@ -1,10 +1,9 @@
 //! TODO: the job of this module.
 
-
-use std::net::SocketAddr;
-use std::fmt::Write as _;
-use weir_rules::{Period, Rule};
 use crate::text::format::Redacted;
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use weir_rules::{Period, Rule};
 
 /// What callers that name this domain are limited by.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +76,6 @@ impl DescriptorConfig {
     }
 }
 
-
 /// The rate limit service.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct RatelimitConfig {
@@ -115,4 +113,3 @@ impl RatelimitConfig {
         rules.into_iter()
     }
 }
-

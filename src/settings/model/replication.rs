@@ -1,13 +1,12 @@
 //! TODO: the job of this module.
 
-
+use crate::schema::setting::key;
+use crate::text::format::Redacted;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
-use weir_rules::{WithoutShare, SyncMode, Significance};
-use crate::schema::setting::key;
-use crate::text::format::Redacted;
+use weir_rules::{Significance, SyncMode, WithoutShare};
 
 /// Membership and the gossip transport.
 #[derive(Clone, PartialEq, Eq)]
@@ -54,7 +53,6 @@ impl fmt::Debug for ClusterConfig {
     }
 }
 
-
 /// How counters are shared.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SyncConfig {
@@ -77,7 +75,6 @@ pub struct SyncConfig {
     /// Upper bound on the wait for a lease in gossip mode; zero never waits.
     pub confirmation_wait: Duration,
 }
-
 
 /// How the bounded mode behaves. In use only where the mode is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,4 +100,3 @@ pub struct BoundedConfig {
     /// Whether a node that comes back may take it that its former process has stopped.
     pub retire_on_restart: bool,
 }
-

@@ -1,10 +1,9 @@
 //! TODO: the job of this module.
 
-
-use std::time::Duration;
+use crate::text::format::Redacted;
 use std::fmt;
 use std::net::SocketAddr;
-use crate::text::format::Redacted;
+use std::time::Duration;
 
 /// The admin API's listener.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,7 +23,6 @@ impl fmt::Debug for AdminConfig {
     }
 }
 
-
 /// How names are looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsConfig {
@@ -38,11 +36,9 @@ pub struct DnsConfig {
     pub srv: bool,
 }
 
-
 /// When a node reads its configuration anew by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReloadConfig {
     /// How often it looks whether files have changed; `None`: never, only at SIGHUP.
     pub interval: Option<Duration>,
 }
-

@@ -1,12 +1,11 @@
 //! TODO: the job of this module.
 
-
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::fmt;
 use std::net::IpAddr;
-use weir_rules::NodeId;
+use std::path::PathBuf;
+use std::sync::Arc;
 use weir_auth::Consumer;
+use weir_rules::NodeId;
 
 /// What a node knows of where it runs, read by the shell; defaults follow from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,4 +21,3 @@ pub struct Surroundings {
     /// Somebody says where the servers of `service:` targets are, as who watches Kubernetes does.
     pub services: bool,
 }
-

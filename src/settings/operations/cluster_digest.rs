@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
 
-use crate::text::format::hex;
 use crate::Config;
 use crate::sections::rules::json::digest_texts;
+use crate::text::format::hex;
 use weir_rules::Who;
 
 impl Config {
@@ -84,5 +84,3 @@ pub(crate) fn hash(parts: &[impl AsRef<[u8]>]) -> [u8; 32] {
     }
     hasher.finalize().into()
 }
-
-

@@ -5,9 +5,9 @@
 
 use std::collections::HashMap;
 
+use super::cluster_digest::hash;
 use crate::Config;
 use crate::text::format::hex;
-use super::cluster_digest::hash;
 use weir_auth::{Consumer, Credential, CredentialKind, HtpasswdUser, Issuer, KeyExpiries};
 
 type Hash = [u8; 32];

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::text::format::{without_nulls, text};
 use crate::Config;
 use crate::schema::forms::REDACTED;
 use crate::schema::setting::{Absent, Key, Settings};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
+use crate::text::format::{text, without_nulls};
 
 impl Config {
     /// Every setting that has a value, defaults included, as a file would say it; secrets are replaced
@@ -79,11 +79,3 @@ impl Values {
         }
     }
 }
-
-
-
-
-
-
-
-

@@ -1,9 +1,8 @@
 //! TODO: the job of this module.
 
-
-use std::collections::HashSet;
 use crate::Config;
 use crate::model::rules::selector::Selector;
+use std::collections::HashSet;
 use weir_auth::{Source, TokenPlace};
 use weir_rules::{CountBy, RuleTraits, TraitsByRule, family_name};
 
@@ -44,4 +43,3 @@ fn key_of_source(source: &Source) -> Option<CountBy> {
         Source::Bearer | Source::Basic | Source::Token(TokenPlace::Cookie(_)) => None,
     }
 }
-

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::Config;
-use crate::diagnostics::error::{Report, Origin};
+use crate::diagnostics::error::{Origin, Report};
 use crate::diagnostics::key_path::KeyPath;
 use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
@@ -63,7 +63,10 @@ impl Config {
         }
         // A rule of the rate limit service has no other settings.
         let plain = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
-        let mut json = crate::sections::rules::json::all_to_json(&family).get(0).cloned().unwrap_or_else(plain);
+        let mut json = crate::sections::rules::json::all_to_json(&family)
+            .get(0)
+            .cloned()
+            .unwrap_or_else(plain);
         let tier = family
             .iter()
             .position(|it| it.name == rule.name && it.overrides.is_some());

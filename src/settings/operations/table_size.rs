@@ -13,10 +13,6 @@ const BUDGET_BYTES_PER_COUNTER: u64 = 1_024;
 /// The smallest valid `limits.max_keys`.
 const KEYS_MIN: u32 = 1_024;
 
-
-
-
-
 impl Config {
     /// Returns the size of the counter table under a memory budget of `budget_bytes`.
     #[doc(hidden)]
@@ -47,7 +43,7 @@ fn recommended(budget_bytes: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use crate::Config;
-use crate::load::layer::Layer;
+    use crate::load::layer::Layer;
 
     fn yaml(settings: &str) -> String {
         format!("node_id: a\nroutes: [{{name: all, respond: {{status: 200}}}}]\n{settings}")

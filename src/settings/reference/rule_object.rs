@@ -3,12 +3,12 @@
 
 use serde_json::{Map, Value, json};
 
+use super::json_schema::without_links;
 use crate::diagnostics::error::Origin;
 use crate::document::Item;
 use crate::schema::setting::{Key, Settings};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
-use super::json_schema::without_links;
 
 /// Keys that an object has no use for.
 const SAID_ELSEWHERE: [&str; 2] = ["route", "upstream"];

@@ -2,4 +2,3 @@
 
 pub mod client_ip;
 pub mod path;
-

@@ -2,12 +2,12 @@
 //!
 //! A section notes what is wrong in the [`Report`] and goes on, so that one pass finds every error.
 
+use super::setting::Setting;
 use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::synonym;
 use crate::text::scalars::{Wrong, shown};
 use crate::tree::{Entry, Node, Value};
-use super::setting::Setting;
 
 /// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.
 pub(crate) const LIST_MAX: usize = 1000;

@@ -2,10 +2,11 @@
 
 use serde_json::Value as Json;
 
-use crate::Config;
-use crate::text::scalars::{FromText, Wrong};
 use super::forms::Hides;
+use super::from_text::FromText;
 use super::values::Values;
+use crate::Config;
+use crate::text::scalars::Wrong;
 
 /// One setting whose value is a `T`: its [`Key`], and the reader of its text.
 pub(crate) struct Setting<T> {

@@ -1,19 +1,17 @@
 //! TODO: the job of this module.
 
-
-use std::collections::HashMap;
+use super::consumers::api_keys::expiry_of_each;
+use super::consumers::auth::{auth, auth_to_json};
+use super::consumers::consumer;
+use super::server::listeners;
+use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{At, Report, did_you_mean};
 use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
 use crate::model::routes::route;
 use crate::model::upstreams::upstream;
 use crate::schema::section_reader::{Found, Section};
 use crate::text::scalars::plain_name;
-use super::consumers::consumer;
-use super::consumers::api_keys::expiry_of_each;
-use super::consumers::auth::{auth_to_json, auth};
-use super::server::listeners;
-use super::traffic::{route, upstream};
-use super::upstreams::timeouts::UpstreamTimeouts;
+use std::collections::HashMap;
 use weir_rules::Who;
 
 /// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
@@ -27,12 +25,12 @@ pub(crate) struct Names {
     /// All listeners have `forward_auth`, so no upstream is needed.
     pub(crate) is_forward_auth_only: bool,
     pub(crate) rules: HashMap<String, At>,
-    upstreams: HashMap<String, At>,
-    upstream_timeouts: HashMap<String, UpstreamTimeouts>,
-    routes: HashMap<String, At>,
+    pub(super) upstreams: HashMap<String, At>,
+    pub(super) upstream_timeouts: HashMap<String, UpstreamTimeouts>,
+    pub(super) routes: HashMap<String, At>,
     pub(crate) consumers: Uses<String>,
     pub(crate) groups: Uses<String>,
-    listeners_wanted: Vec<Found<String>>,
+    pub(super) listeners_wanted: Vec<Found<String>>,
     pub(crate) upstreams_wanted: Vec<Found<String>>,
     pub(crate) routes_wanted: Vec<Found<String>>,
     pub(crate) consumers_wanted: Vec<Found<String>>,
@@ -55,7 +53,7 @@ impl Names {
         }
     }
 
-    fn report_unknown(&self, report: &Report) {
+    pub(super) fn report_unknown(&self, report: &Report) {
         report_unknown("listener", &self.listeners, &self.listeners_wanted, report);
         report_unknown("upstream", &self.upstreams, &self.upstreams_wanted, report);
         report_unknown("route", &self.routes, &self.routes_wanted, report);
@@ -109,7 +107,6 @@ pub(crate) fn note_name(
     Some(found.value)
 }
 
-
 /// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`At`].
 pub(crate) type Uses<K> = HashMap<K, Box<str>>;
 
@@ -125,4 +122,3 @@ pub(crate) fn unique(known: &mut Uses<String>, name: &str, at: &At, kind: &str, 
         known.insert(name.to_owned(), cited(at));
     }
 }
-

@@ -7,35 +7,8 @@
 //! [`setting`] says what an entry is made of, with [`values`] and [`forms`]. Of `rules`, `consumers`, `upstreams` and
 //! `routes`, only the keys stand here: what reads them has folders of its own.
 
-pub(crate) mod access_log;
-pub(crate) mod admin;
-pub(crate) mod bounded;
-pub(crate) mod cluster;
-pub(crate) mod consumers;
-pub(crate) mod dns;
-pub(crate) mod kubernetes;
-pub(crate) mod limits;
-pub(crate) mod listeners;
-pub(crate) mod log;
-pub(crate) mod node;
-pub(crate) mod proxy;
-pub(crate) mod ratelimit;
-pub(crate) mod reload;
-pub(crate) mod routes;
-pub(crate) mod rules;
-pub(crate) mod snapshot;
-pub(crate) mod sync;
-pub(crate) mod terms;
-pub(crate) mod tracing;
-pub(crate) mod upstreams;
-
 use serde_json::json;
 
-use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::schema::forms::{CONSUMER, FILE, Form, Hides, REDACTED};
-use crate::schema::setting::{key, section, Absent, Held, Key, References, Setting, Settings};
-use crate::schema::values::{Values, share};
-use crate::schema::values::Values::{Keys, List, ListOfKeys, Text};
 use super::consumers::consumer as consumer_list;
 use super::consumers::settings::CONSUMERS;
 use super::limiter::limits::LIMITS;
@@ -58,7 +31,11 @@ use super::server::node_id::NODE_ID;
 use super::server::proxy::PROXY;
 use super::server::reload::RELOAD;
 use super::upstreams::settings::UPSTREAM;
-
+use crate::model::upstreams::upstream::UpstreamConfig;
+use crate::schema::forms::{CONSUMER, FILE, Form, Hides, REDACTED};
+use crate::schema::setting::{Absent, Held, Key, References, Setting, Settings, key, section};
+use crate::schema::values::Values::{Keys, List, ListOfKeys, Text};
+use crate::schema::values::{Values, share};
 
 /// The whole of a file.
 pub(crate) static ROOT: Settings = section(

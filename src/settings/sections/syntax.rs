@@ -412,4 +412,3 @@ pub(crate) fn pem(text: &str) -> Result<PathBuf, Wrong> {
     }
     path(text)
 }
-

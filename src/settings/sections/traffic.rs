@@ -4,9 +4,15 @@ use std::collections::{HashMap, HashSet};
 
 use http::{HeaderValue, StatusCode};
 
+use super::consumers::consumer;
 use super::names::{Names, unique_name};
-use crate::maxima;
+use super::routes::reader::AllRoutes;
+use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
+use super::rules::rule;
+use super::server::{dns, listeners};
+use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
 use crate::diagnostics::error::{Origin, Report};
+use crate::maxima;
 use crate::model::replication::BoundedConfig;
 use crate::model::routes::route;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
@@ -15,16 +21,8 @@ use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::upstream;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::section_reader::{Found, Section};
-use super::consumers::consumer;
-use super::routes::reader::AllRoutes;
-use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
-use super::rules::rule;
-use super::server::{dns, listeners};
-use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
 use weir_auth::Consumer;
 use weir_rules::{SyncMode, Who};
-
-
 
 /// What requests meet on their way.
 pub(crate) struct Traffic {
@@ -130,16 +128,6 @@ pub(crate) fn read(
     }
 }
 
-
-
-
-
-
-
-
-
-
-
 pub(super) fn upstream(
     mut section: Section<'_>,
     names: &mut Names,
@@ -162,7 +150,8 @@ pub(super) fn route(
 ) -> Option<RouteConfig> {
     let name = unique_name(&mut section, &mut names.routes, report);
     let listeners = listeners_of(&mut section, names);
-    let auth = super::consumers::auth::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
+    let auth =
+        super::consumers::auth::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
     let passthrough = section.at_of("tls_passthrough");
     if section.is_section("respond") && section.section("respond").read(&QUOTA) {
         names.extensions.quota_routes.extend(name.clone());

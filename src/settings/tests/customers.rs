@@ -1,8 +1,8 @@
 //! Claim and certificate selectors, costs per route, shared counters, reports and quota routes.
 
+use super::errors;
 use crate::Config;
 use crate::load::layer::Layer;
-use super::errors;
 
 fn document(rule: &str, route: &str) -> String {
     format!(

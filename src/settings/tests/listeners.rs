@@ -1,12 +1,12 @@
 //! Listeners, and who their clients are: what is read, and what is said of what is wrong.
 
-use crate::{Config, PemSource};
+use super::{errors, with_base};
 use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::model::listeners::{ClientAuth, TlsVersion};
 use crate::model::proxy::ClientIpHeader;
 use crate::model::surroundings::Surroundings;
-use super::{errors, with_base};
+use crate::{Config, PemSource};
 
 const PAIR: &str = "certificates: [{cert: c, key: k}]";
 

@@ -1,8 +1,8 @@
 //! What is said of a broken configuration, to the letter.
 
+use super::{errors, with_base};
 use crate::Config;
 use crate::load::yaml_parser::FILE_BYTES_MAX;
-use super::{errors, with_base};
 
 #[test]
 fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {

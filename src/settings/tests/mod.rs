@@ -1,9 +1,9 @@
 //! Tests of the whole way from texts to a configuration.
 
-mod limit_kinds;
 mod bounded;
 mod customers;
 mod identities;
+mod limit_kinds;
 mod listeners;
 mod llm;
 mod messages;
@@ -20,6 +20,12 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 pub(super) use self::secrets::load_with_secret;
+use crate::model::config::Config;
+use crate::model::surroundings::Surroundings;
+use crate::model::routes::route::{PathMatch, RouteAction, PathChange, HostMatch};
+use crate::load::layer::Layer;
+use crate::diagnostics::error::Origin;
+use crate::operations::cluster_digest::has_other_identities;
 use super::*;
 use weir_rules::{CountBy, Period, RuleScope, SyncMode};
 

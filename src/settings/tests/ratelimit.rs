@@ -1,8 +1,8 @@
 //! The section `ratelimit`.
 
+use super::errors;
 use crate::Config;
 use crate::model::ratelimit::DescriptorLimit;
-use super::errors;
 use weir_rules::CountBy;
 
 fn with_descriptors(text: &str) -> String {

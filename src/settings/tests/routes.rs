@@ -1,8 +1,8 @@
 //! What is said of routes that cannot be.
 
+use super::{errors, with_base};
 use crate::Config;
 use crate::request::path::EscapedSlashes;
-use super::{errors, with_base};
 
 /// What is said of `settings` of a route that leads to the upstream.
 fn wrong(settings: &str) -> Vec<String> {
@@ -453,7 +453,10 @@ fn a_shared_route_reads_back_from_json_and_one_upstream_alone_shares_with_nobody
          - {{name: c, path: /c, upstreams: []}}\n- {{name: d, upstreams: app}}\n"
     );
     let config = Config::from_yaml("w.yaml", &with_base(&routes)).unwrap();
-    let upstreams = config.routes.iter().map(crate::model::routes::route::RouteConfig::upstream);
+    let upstreams = config
+        .routes
+        .iter()
+        .map(crate::model::routes::route::RouteConfig::upstream);
     assert_eq!(
         upstreams.collect::<Vec<_>>(),
         [None, Some("app"), None, Some("app")]

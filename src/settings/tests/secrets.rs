@@ -3,14 +3,16 @@
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;
 
-use super::*;
+use super::{with_base, errors, *};
+use crate::diagnostics::error::{Origin, ConfigErrors};
+use crate::model::surroundings::Surroundings;
+use crate::model::config::Config;
+use crate::load::layer::Layer;
+use crate::load::secrets::SecretSources;
 use crate::document::Item;
 
 /// Loads `text`, where the variable `S` and the file `s` hold `secret`.
-pub(crate) fn load_with_secret(
-    text: &str,
-    secret: Option<&[u8]>,
-) -> Result<(Config, Layer), ConfigErrors> {
+pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
     let mut layer = Layer::from_yaml("w.yaml", text)?;
     let secret = || secret.map(<[u8]>::to_vec);
     let sources = SecretSources {

@@ -1,6 +1,8 @@
 //! Remedies for common mistakes, and the notations that other products use.
 
-use super::*;
+use super::{errors, with_base, *};
+use crate::model::config::Config;
+use crate::load::layer::Layer;
 
 #[test]
 fn syntax_errors_show_the_line_and_a_remedy() {

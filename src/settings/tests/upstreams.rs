@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use http::StatusCode;
 
+use super::{UPSTREAMS, errors};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::load_balancing::{Balance, HashBy};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use super::{UPSTREAMS, errors};
 
 /// An upstream with `more` keys.
 fn upstream(more: &str) -> String {

@@ -1,6 +1,9 @@
 //! Warnings about valid but ineffective settings.
 
-use super::*;
+use crate::model::surroundings::Surroundings;
+use super::{examples, *};
+use crate::load::layer::Layer;
+use crate::model::config::Config;
 
 fn warnings(text: &str) -> Vec<String> {
     let layer = Layer::from_yaml("w.yaml", text).unwrap();

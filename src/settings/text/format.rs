@@ -1,26 +1,24 @@
 //! TODO: the job of this module.
 
-
-use std::fmt::Write as _;
-use std::time::Duration;
+use humantime::format_duration;
+use serde_json::Value;
+use sha2::Digest as _;
 use std::fmt;
+use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use sha2::Digest as _;
-use serde_json::Value;
-use humantime::format_duration;
-use weir_rules::{Period, NodeId};
+use std::time::Duration;
 use weir_auth::Consumer;
+use weir_rules::{NodeId, Period};
 
 /// Stands for an optional secret where it would be printed.
-pub(crate) struct Redacted(bool);
+pub(crate) struct Redacted(pub(crate) bool);
 
 impl fmt::Debug for Redacted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0 { "(redacted)" } else { "None" })
     }
 }
-
 
 pub(crate) fn without_nulls(value: Value) -> Value {
     match value {
@@ -58,11 +56,9 @@ pub(crate) fn text_or(duration: Option<Duration>, word: &str) -> Value {
     duration.map_or_else(|| word.to_owned(), text).into()
 }
 
-
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         write!(text, "{byte:02x}").expect("a String takes every text");
         text
     })
 }
-

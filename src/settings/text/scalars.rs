@@ -1,14 +1,13 @@
 //! Readers of single values: a text to a checked value, or what is wrong with it.
 
-use std::sync::LazyLock;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use sha2::Digest as _;
 use regex::Regex;
-use crate::schema::values::Values;
+use sha2::Digest as _;
 use weir_rules::text::is_plain;
 
 /// Why a text is no value of the type, and what to do.
@@ -23,65 +22,6 @@ pub(crate) fn wrong<T>(problem: impl Into<String>, remedy: impl Into<String>) ->
         problem: problem.into(),
         remedy: remedy.into(),
     })
-}
-
-/// A type whose texts are all those that [`Values`] allow.
-pub(crate) trait FromText: Sized {
-    /// Reads `text`, which has to be within `values`.
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong>;
-}
-
-impl FromText for bool {
-    fn from_text(text: &str, _: &Values) -> Result<Self, Wrong> {
-        boolean(text)
-    }
-}
-
-macro_rules! numbers_from_text {
-    ($($number:ty),*) => {$(
-        impl FromText for $number {
-            fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
-                let number = match values {
-                    Values::Integer(low, high) => integer(*low..=*high)(text)?,
-                    Values::Bytes(low, high) => size(*low..=*high)(text)?,
-                    Values::Share(low, high) => share(*low..=*high)(text)?.into(),
-                    _ => panic!("an entry has a number for a value, and does not say its bounds"),
-                };
-                Ok(Self::try_from(number).expect("an entry has no bounds that its type cannot hold"))
-            }
-        }
-    )*};
-}
-
-numbers_from_text!(u8, u16, u32, u64, usize);
-
-impl FromText for Duration {
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
-        let Values::Duration(low, high) = values else {
-            panic!("an entry has a duration for a value, and does not say its bounds");
-        };
-        let bound = |text| humantime::parse_duration(text).expect("the bounds of an entry are durations");
-        duration(bound(low)..=bound(high))(text)
-    }
-}
-
-/// `None` is a word, such as `never`.
-impl<T: FromText> FromText for Option<T> {
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
-        let Values::Either([Values::Words([word]), others]) = values else {
-            panic!("an entry may have no value, and does not say the word for it");
-        };
-        if text == *word {
-            return Ok(None);
-        }
-        T::from_text(text, others).map(Some).map_err(|wrong| Wrong {
-            remedy: match wrong.remedy.as_str() {
-                "" => format!("or use `{word}`"),
-                remedy => format!("{remedy}, or `{word}`"),
-            },
-            ..wrong
-        })
-    }
 }
 
 /// `text` fit for a message: short, and without what would garble a terminal.
@@ -142,7 +82,7 @@ where
 }
 
 /// Reads a number of bytes within `range`, with an optional decimal (`MB`) or binary (`Mi`, `MiB`) unit.
-fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Wrong> {
+pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Wrong> {
     move |text| {
         let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let unit = text[number.len()..].to_ascii_lowercase();
@@ -294,4 +234,3 @@ pub(crate) fn reject_placeholder(text: &str) -> Result<(), Wrong> {
     }
     Ok(())
 }
-

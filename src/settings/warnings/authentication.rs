@@ -1,8 +1,8 @@
 //! Credentials that are never checked, and checks that admit more or fewer clients than they appear to.
 
+use super::Warnings;
 use crate::Config;
 use crate::model::routes::route::RouteConfig;
-use super::Warnings;
 use weir_auth::{Credential, CredentialKind, Source, TokenTerms};
 
 /// Issuers that sign tokens for anyone who creates an account or project there.

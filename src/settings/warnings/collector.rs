@@ -1,6 +1,5 @@
 //! TODO: the job of this module.
 
-
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 
@@ -8,12 +7,12 @@ use crate::load::layer::Layer;
 pub(super) const WARNINGS_MAX: usize = 100;
 
 pub(super) struct Warnings<'l> {
-    layer: &'l Layer,
-    found: Vec<ConfigError>,
+    pub(super) layer: &'l Layer,
+    pub(super) found: Vec<ConfigError>,
 }
 
 impl Warnings<'_> {
-    fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
+    pub(super) fn add(&mut self, key: &str, problem: impl Into<String>, remedy: &str) {
         if self.found.len() >= WARNINGS_MAX {
             return;
         }
@@ -29,4 +28,3 @@ impl Warnings<'_> {
         }
     }
 }
-

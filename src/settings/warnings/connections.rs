@@ -1,10 +1,10 @@
 //! TLS passthrough and session cookies that other settings defeat, or that defeat other settings.
 
+use super::Warnings;
+use super::rules::applies_to;
 use crate::Config;
 use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::load_balancing::{Balance, HashBy};
-use super::Warnings;
-use super::rules::applies_to;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, route) in config.routes.iter().enumerate() {

@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::Warnings;
+use super::rules::positioned;
 use crate::Config;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::proxy::ClientIpHeader;
 use crate::model::rules::selector::Selector;
 use crate::text::scalars::shown;
-use super::Warnings;
-use super::rules::positioned;
 use weir_rules::KeyPart;
 
 /// The shortest calendar month.

@@ -2,11 +2,11 @@
 //!
 //! Where emptiness would remove an access restriction, the parser rejects it instead.
 
+use super::Warnings;
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
 use crate::text::scalars::shown;
 use crate::tree::{Node, Value};
-use super::Warnings;
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {
     visit(&warnings.layer.root, Values::Keys(&ROOT), "", warnings);

@@ -2,13 +2,13 @@
 
 use http::{HeaderMap, StatusCode};
 
+use super::Warnings;
+use super::rules::{applies_to, positioned};
 use crate::Config;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::text::scalars::shown;
-use super::Warnings;
-use super::rules::{applies_to, positioned};
 use weir_rules::KeyPart;
 
 const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";

@@ -2,8 +2,8 @@
 //!
 //! They are not errors, because each can be intended and earlier versions accepted it.
 
-mod collector;
 mod authentication;
+mod collector;
 mod connections;
 mod deployment;
 mod empty;
@@ -15,16 +15,14 @@ mod routes;
 mod rules;
 mod unused;
 
-use collector::WARNINGS_MAX;
-use collector::Warnings;
+use super::Config;
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 use crate::sections::consumers::api_keys::expiry_of_each;
 use crate::text::scalars::shown;
-use super::Config;
+use collector::WARNINGS_MAX;
+use collector::Warnings;
 use weir_rules::UnixMillis;
-
-
 
 impl Config {
     /// Returns up to 100 warnings about settings that are valid but ineffective. `layer` is the source of this configuration,
@@ -119,7 +117,3 @@ impl Config {
         Some(format!("{}: {}", first.key, first.problem))
     }
 }
-
-
-
-

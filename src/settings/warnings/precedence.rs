@@ -1,8 +1,8 @@
 //! Routes with access rules that never match, because a route with a higher `priority` takes their requests.
 
+use super::Warnings;
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig, RouteMatch};
-use super::Warnings;
 
 /// Bounds the comparisons per protected route. Converted Kong files can have thousands of priorities.
 const CANDIDATES_MAX: usize = 1000;

@@ -3,11 +3,11 @@
 use http::StatusCode;
 use ipnet::IpNet;
 
+use super::Warnings;
+use super::paths::{is_glob, pattern_syntax};
 use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme, ValueMatch};
 use crate::text::scalars::shown;
-use super::Warnings;
-use super::paths::{is_glob, pattern_syntax};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let mut without_tls = Vec::new();

@@ -1,11 +1,11 @@
 //! Settings that another setting disables.
 
+use super::Warnings;
+use super::rules::positioned;
 use crate::Config;
 use crate::model::listeners::ClientAuth;
 use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use super::Warnings;
-use super::rules::positioned;
 use weir_auth::{Source, TokenTimes};
 use weir_rules::SyncMode;
 

@@ -3,7 +3,6 @@
 //! A reference is expanded only where the settings reference redacts the value, so no output shows it. Expansion is a
 //! separate step that takes the names of the operator's files: Kubernetes objects and admin requests never pass through it.
 
-
 #[cfg(feature = "gateway")]
 mod escaping;
 
@@ -16,6 +15,7 @@ use std::sync::{Arc, LazyLock};
 use regex::{Captures, Regex};
 use sha2::{Digest as _, Sha256};
 
+use super::layer::Layer;
 use crate::diagnostics::error::{ConfigError, Origin};
 use crate::schema::forms::{Form, Hides};
 use crate::schema::setting::{Key, References};
@@ -24,7 +24,6 @@ use crate::sections::root::ROOT;
 use crate::text::format::hex;
 use crate::text::scalars::{Wrong, shown, wrong};
 use crate::tree::{Node, Value};
-use super::layer::Layer;
 
 /// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
 const SECRET_FILE_BYTES_MAX: usize = 2 << 20;
@@ -56,10 +55,6 @@ static LIKELY_PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Parts of the names of headers and query parameters that carry a credential.
 const CREDENTIAL_NAMES: [&str; 7] = ["auth", "cookie", "key", "passw", "secret", "signature", "token"];
-
-
-
-
 
 /// Access to the environment and the file system, provided by the caller.
 #[doc(hidden)]

@@ -1,11 +1,9 @@
 //! TODO: the job of this module.
 
-
-use std::sync::Arc;
 use http::HeaderValue;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use weir_auth::HtpasswdUser;
-use crate::sections::routes::basic_auth::user;
 
 /// The users that may call a route. They are not consumers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,7 +12,7 @@ pub struct BasicAuth {
     /// The realm of the challenge.
     pub realm: String,
     /// Sorted by name, without duplicates.
-    users: Arc<[HtpasswdUser]>,
+    pub(crate) users: Arc<[HtpasswdUser]>,
 }
 
 impl BasicAuth {
@@ -48,4 +46,3 @@ impl BasicAuth {
         json!({"realm": self.realm, "users": self.users.iter().map(line).collect::<Value>()})
     }
 }
-

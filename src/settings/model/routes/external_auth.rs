@@ -1,14 +1,11 @@
 //! TODO: the job of this module.
 
-
-use std::fmt;
-use std::time::Duration;
+use crate::text::format::text;
 use http::uri::PathAndQuery;
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
-use crate::sections::routes::external_auth::{path, sign_in};
-use crate::sections::routes::values::method;
-use crate::text::format::text;
+use std::fmt;
+use std::time::Duration;
 
 /// A subrequest that must succeed before a request is counted and forwarded.
 #[derive(Clone, PartialEq, Eq)]
@@ -54,4 +51,3 @@ impl ExternalAuth {
         })
     }
 }
-

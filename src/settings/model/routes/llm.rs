@@ -1,9 +1,8 @@
 //! TODO: the job of this module.
 
-
-use std::collections::BTreeMap;
-use serde_json::{Value, json};
 use crate::text::scalars::{Wrong, shown, wrong};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The `llm` settings of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,4 +30,3 @@ pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
     }
     Ok(())
 }
-

@@ -8,12 +8,11 @@ use http::{HeaderName, Method, StatusCode};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use crate::sections::routes::session_cookie::name;
-use crate::text::format::text;
 use super::basic_auth::BasicAuth;
 use super::external_auth::ExternalAuth;
 use super::pattern::Pattern;
 use super::user_agents::UserAgents;
+use crate::text::format::text;
 
 /// What a route demands of requests and says of itself beside where they go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -209,4 +208,3 @@ impl SessionCookie {
         json!({"name": self.name, "attributes": self.attributes})
     }
 }
-

@@ -1,27 +1,22 @@
 //! Which requests a route takes, and what becomes of them.
 
-
 use std::fmt;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 
-use crate::operations::quota::{CredentialType, QuotaOmission, QuotaRule};
-use crate::request::path::EscapedSlashes;
-use crate::sections::routes::conflicts::report_ambiguous;
-use crate::sections::routes::passthrough::check_passthrough;
-use crate::sections::routes::reader::{all_routes, read, routing};
-use crate::sections::routes::values::refused_header;
 use super::basic_auth::BasicAuth;
 use super::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 use super::external_auth::ExternalAuth;
 use super::llm::{LlmConfig, model_pattern};
 use super::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
-use super::policies::{SessionCookie, CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
+use super::policies::{
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+};
 use super::template::{Circumstances, Template};
 use super::user_agents::{AgentPattern, UserAgents};
+use crate::request::path::EscapedSlashes;
 use weir_auth::AuthConfig;
-
 
 /// How requests are compared with routes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,8 +47,6 @@ pub struct RouteConfig {
 }
 
 impl RouteConfig {
-    
-
     /// The upstream that its requests go to, if all go to one.
     #[must_use]
     pub fn upstream(&self) -> Option<&str> {
@@ -314,7 +307,7 @@ impl PathChange {
     /// The capture group of a regex rewrite that holds the path after the removed prefix.
     pub const REST: &str = "rest";
 
-    fn removes_prefix(&self) -> bool {
+    pub(crate) fn removes_prefix(&self) -> bool {
         match self {
             Self::Prefix(_) => true,
             Self::Full(_) => false,

@@ -106,7 +106,3 @@ impl RuleDefinition {
             .take(if self.overrides.is_some() { 1 } else { 3 })
     }
 }
-
-
-
-

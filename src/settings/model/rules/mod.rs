@@ -1,7 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
+pub(crate) mod definition;
 pub(crate) mod headers;
 pub(crate) mod selection;
 pub(crate) mod selector;
-pub(crate) mod definition;
-

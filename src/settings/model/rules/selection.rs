@@ -5,10 +5,10 @@
 
 use std::net::IpAddr;
 
-use crate::Config;
 use crate::sections::rules::reachability;
 use super::definition::RuleDefinition;
 use super::selector::Selector;
+use crate::Config;
 use weir_auth::Consumer;
 use weir_rules::{Who, family_name};
 

@@ -2,4 +2,3 @@
 
 pub(crate) mod load_balancing;
 pub(crate) mod upstream;
-

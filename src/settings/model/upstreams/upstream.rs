@@ -1,16 +1,13 @@
 //! The section `upstreams`: where requests may go, how a server is chosen, watched and tried again.
 
-
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use http::StatusCode;
 
-use crate::sections::upstreams::upstream::upstream;
 use super::load_balancing::{Balance, HashBy, NoBalance};
 use weir_auth::pem::PemSource;
-
 
 /// One upstream: a named set of servers that do the same.
 #[derive(Clone, Debug, PartialEq, Eq)]

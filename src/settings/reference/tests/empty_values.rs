@@ -4,12 +4,12 @@
 
 use serde_json::{Value, json};
 
+use super::{complaints, every_section, keys, put};
 use crate::Config;
 use crate::load::layer::Layer;
 use crate::model::surroundings::Surroundings;
 use crate::schema::setting::{Absent, Key};
 use crate::schema::values::Values;
-use super::{complaints, every_section, keys, put};
 
 /// Lists and maps whose entries grant something. Without entries, they admit fewer requests, never more.
 const GRANTS: &[&str] = &[

@@ -1,13 +1,14 @@
 //! The reference against the readers: the same keys, values and defaults.
 
-mod tables;
-mod secrets;
 mod empty_values;
+mod secrets;
+mod tables;
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::json_schema::{json_of, json_schema};
 use crate::Config;
 use crate::diagnostics::error::ConfigErrors;
 use crate::schema::forms::Form;
@@ -15,8 +16,10 @@ use crate::schema::setting::{Absent, Key, Settings};
 use crate::schema::values::{Values, share};
 use crate::sections::root::ROOT;
 use crate::tests::examples;
-use super::json_schema::{json_of, json_schema};
-use weir_rules::{FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode, WithoutShare};
+use weir_rules::{
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
+    WithoutShare,
+};
 
 /// No key is like it, so that the readers answer with all that they know.
 const UNKNOWN: &str = "a-key-that-no-section-will-ever-have";

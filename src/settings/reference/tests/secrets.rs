@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::{every_section, join, put};
 use crate::Config;
 use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::load::layer::Layer;
@@ -12,7 +13,6 @@ use crate::schema::setting::{Key, Settings};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
 use crate::tests::load_with_secret;
-use super::{every_section, join, put};
 
 /// Long enough that nothing has it by chance, and with a character that a URL encodes.
 const SECRET: &str = "hush!7Gv0-qL9z";

@@ -5,9 +5,9 @@
 //! Upstreams get the path as it was [`Written`], which has the same normal form. Encoded slashes and parameters can have two
 //! meanings, which [`RequestPath`] tells apart.
 
-mod upstream_path;
-mod request_path;
 mod parameters;
+mod request_path;
+mod upstream_path;
 
 use std::borrow::Cow;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{EscapedSlashes, rewritten};
 use super::request_path::ESCAPED;
+use super::{EscapedSlashes, rewritten};
 
 /// The start of a parameter in a normalized path. A proxy in front of a servlet container may decode `%3B`.
 const DELIMITERS: [&str; 2] = [";", "%3B"];

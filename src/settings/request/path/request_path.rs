@@ -159,9 +159,9 @@ fn separated(normal: &str) -> Result<Option<Box<str>>, PathError> {
 mod tests {
     use proptest::prelude::*;
 
+    use super::*;
     use crate::request::path::upstream_path::Written;
-use super::*;
-    
+
     fn checked(path: &str) -> Result<RequestPath<'_>, PathError> {
         RequestPath::try_new(path, EscapedSlashes::Check)
     }

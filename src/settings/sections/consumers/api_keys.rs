@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::values::credential_hash;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::text::scalars::{Wrong, wrong};
-use super::values::credential_hash;
 use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
 use weir_rules::UnixMillis;
 
@@ -65,11 +65,11 @@ pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
 mod tests {
     use http::HeaderMap;
 
+    use super::*;
     use crate::Config;
-use crate::load::layer::Layer;
-use super::*;
-use weir_auth::{Directory, Presentation, Source, Unproven};
-        
+    use crate::load::layer::Layer;
+    use weir_auth::{Directory, Presentation, Source, Unproven};
+
     /// `date -ud 2030-01-31 +%s`, in milliseconds.
     const EXPIRY: u64 = 1_896_048_000_000;
 

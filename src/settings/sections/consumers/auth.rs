@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
+use super::claims;
+use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
+use super::values::{consumer_name, listed};
 use crate::diagnostics::error::{Report, did_you_mean};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::text::format::{text, text_or};
 use crate::text::scalars::{Wrong, shown, word, wrong};
-use super::claims;
-use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
-use super::values::{consumer_name, listed};
 use weir_auth::{AuthConfig, Source, TokenTerms, TokenTimes};
 use weir_rules::{RuleError, Who};
 

@@ -1,30 +1,22 @@
 //! The keys `consumers`, `consumer_groups` and `auth`: whom requests can be from, and how they prove it.
 
-
 use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use super::values::{group_name, credential, consumer_name, NAME_BYTES_MAX};
-use crate::sections::names::{cited, unique, Uses, Names};
+use super::api_keys::expiry_of_each;
+use super::auth::{auth, auth_to_json};
+use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
 use crate::diagnostics::error::Report;
 use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Found, Section};
+use crate::sections::names::{Names, Uses, cited, unique};
 use crate::text::scalars::shown;
-use super::api_keys::expiry_of_each;
-use super::auth::{auth, auth_to_json};
 use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
-
 
 /// Most consumers: a node searches them by their keys, and reads them at once.
 const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
-
-
-
-
-
-
 
 /// Reads the groups and the consumers, and notes their names.
 pub(crate) fn read(
@@ -123,18 +115,6 @@ fn consumer(
         issuers,
     })
 }
-
-
-
-
-
-
-
-
-
-
-
-
 
 /// The consumers, as a file would say them; null for none.
 pub(crate) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {

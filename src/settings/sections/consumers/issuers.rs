@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use crate::diagnostics::error::Report;
-use crate::schema::section_reader::Section;
-use crate::sections::names::{Uses, unique};
-use crate::sections::syntax::{pem, path};
-use crate::text::scalars::{reject_placeholder, Wrong, shown, word, wrong};
 use super::claims;
 use super::claims::claim_value;
 use super::settings::ALGORITHMS;
 use super::values::listed;
+use crate::diagnostics::error::Report;
+use crate::schema::section_reader::Section;
+use crate::sections::names::{Uses, unique};
+use crate::sections::syntax::{path, pem};
+use crate::text::scalars::{Wrong, reject_placeholder, shown, word, wrong};
 use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
 
 /// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
@@ -84,11 +84,7 @@ fn key_source(
         "on" => Ok(issuer.and_then(well_known)),
         _ => keys_url(text).map(Some),
     });
-    let fetch = FetchOptions {
-        discovered_issuer: discovery.as_ref().and(issuer).map(str::to_owned),
-        ca: section.value("ca", pem).map(|found| found.value),
-        bearer_token_file: section.value("bearer_token_file", path).map(|found| found.value),
-    };
+    let fetch = FetchOptions::new(discovery.as_ref().and(issuer).map(str::to_owned), section.value("ca", pem).map(|found| found.value), section.value("bearer_token_file", path).map(|found| found.value),);
     let invalid = |problem, remedy| report.wrong(&section.at, problem, remedy);
     let url = match (jwks, discovery) {
         (Some(jwks), Some(_)) => {
@@ -107,7 +103,7 @@ fn key_source(
         }
         (jwks, discovery) => jwks.or(discovery.and_then(|found| found.value)),
     };
-    if (fetch.ca.is_some() || fetch.bearer_token_file.is_some()) && !url.as_ref().is_some_and(|url| url.tls) {
+    if (fetch.ca().is_some() || fetch.bearer_token_file().is_some()) && !url.as_ref().is_some_and(|url| url.tls) {
         invalid(
             "`ca` and `bearer_token_file` require HTTPS",
             "use an `https` URL in `jwks` or `discovery`",
@@ -177,8 +173,8 @@ pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
             "public_key": keys(false),
             "jwks": url(false),
             "discovery": url(true),
-            "ca": issuer.fetch.ca,
-            "bearer_token_file": issuer.fetch.bearer_token_file,
+            "ca": issuer.fetch.ca(),
+            "bearer_token_file": issuer.fetch.bearer_token_file(),
             "claims": claims::to_json(&issuer.claims),
             "algorithm": issuer.algorithm,
             "audience": listed(issuer.audiences.iter().map(String::as_str)),

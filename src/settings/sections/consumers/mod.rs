@@ -1,10 +1,9 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
-mod values;
 pub(crate) mod api_keys;
-mod issuers;
-mod claims;
 pub(super) mod auth;
+mod claims;
 pub(super) mod consumer;
+mod issuers;
 pub(super) mod settings;
-
+mod values;

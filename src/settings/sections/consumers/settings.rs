@@ -2,9 +2,14 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_PLACE, FILE, KEYS_URL, PEM, PUBLIC_KEY, TIMESTAMP, TOKEN_SECRET};
+use crate::schema::forms::{
+    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_PLACE, FILE, KEYS_URL, PEM, PUBLIC_KEY, TIMESTAMP,
+    TOKEN_SECRET,
+};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, ByName, Duration as Between, Either, Keys, List, ListOfKeys, Text, Words};
+use crate::schema::values::Values::{
+    Boolean, ByName, Duration as Between, Either, Keys, List, ListOfKeys, Text, Words,
+};
 
 pub(crate) static CONSUMERS: Settings = section(
     "consumer",

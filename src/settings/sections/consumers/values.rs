@@ -1,12 +1,9 @@
 //! TODO: the job of this module.
 
-
-use std::collections::HashMap;
-use serde_json::Value;
 use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
-use crate::text::scalars::{reject_placeholder, Wrong, shown, wrong};
-use super::api_keys::expiry_of_each;
-use super::auth::{auth, auth_to_json};
+use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
+use serde_json::Value;
+use std::collections::HashMap;
 use weir_auth::CredentialHash;
 
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
@@ -64,4 +61,3 @@ pub(super) fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
     let texts: Vec<Value> = texts.map(Into::into).collect();
     Some(texts).filter(|texts| !texts.is_empty()).into()
 }
-

@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::model::ratelimit::{DescriptorOptions, DescriptorConfig, DomainConfig, DescriptorLimit};
+use super::ratelimit as keys;
 use crate::Config;
 use crate::diagnostics::error::{At, Report, did_you_mean};
+use crate::model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::rules::bounded_mode::check_windows as check_bounded;
@@ -15,7 +16,6 @@ use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::ratelimit as keys;
 use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 /// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
@@ -24,17 +24,7 @@ const TEXT_BYTES_MAX: usize = 256;
 /// A week, which the calendar of rules does not have.
 const WEEK_MILLIS: u64 = 7 * 24 * 3600 * 1000;
 
-
-
-
-
-
-
-
-
 impl DescriptorConfig {
-    
-
     fn to_json(&self) -> Value {
         let mut json = json!({
             "key": self.key,
@@ -101,8 +91,6 @@ impl Config {
         "second", "10s", "30s", "minute", "5m", "10m", "15m", "30m", "hour", "12h", "day", "7d", "30d",
         "month", "365d", "year",
     ];
-
-    
 }
 
 /// Reads all domains.

@@ -2,6 +2,8 @@
 
 use serde_json::json;
 
+use super::snapshot;
+use super::snapshot::SNAPSHOT;
 use crate::diagnostics::error::Report;
 use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
 use crate::schema::forms::WHO;
@@ -11,11 +13,7 @@ use crate::schema::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, W
 use crate::sections::rules::rule;
 use crate::sections::rules::selectors::Everywhere;
 use crate::sections::syntax::{overflow, rule_text};
-use super::snapshot;
-use super::snapshot::SNAPSHOT;
 use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
-
-
 
 pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .means(
@@ -108,10 +106,7 @@ pub(crate) static LIMITS: Settings = section(
 );
 
 /// Reads all but the rules, and whom all of them concern, whose names are yet to be checked.
-pub(crate) fn read(
-    root: &mut Section<'_>,
-    report: &Report,
-) -> (LimitsConfig, Everywhere, TableSizeOrigin) {
+pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Everywhere, TableSizeOrigin) {
     let mut section = root.section("limits");
     let limits = LimitsConfig {
         max_keys: section.read(&MAX_KEYS),

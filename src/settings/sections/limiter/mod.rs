@@ -1,7 +1,6 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
 pub(crate) mod descriptors;
+pub(crate) mod limits;
 pub(crate) mod ratelimit;
 pub(crate) mod snapshot;
-pub(crate) mod limits;
-

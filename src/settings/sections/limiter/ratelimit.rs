@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::model::ratelimit::{RatelimitConfig, DomainConfig};
+use super::descriptors;
 use crate::Config;
 use crate::diagnostics::error::Report;
 use crate::model::listeners::clash;
+use crate::model::ratelimit::{DomainConfig, RatelimitConfig};
 use crate::model::replication::BoundedConfig;
 use crate::schema::forms::{ADDRESS, DESCRIPTOR_TEXT, SECRET, WINDOW};
 use crate::schema::section_reader::Section;
@@ -17,14 +18,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Anything, Boolean, Integer, Keys, List, ListOfKeys, Text, Words};
 use crate::sections::replication::sync::MODES;
 use crate::text::scalars::{secret, socket_addr};
-use super::descriptors;
 use weir_rules::SyncMode;
-
-
-
-
-
-
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .means("Plaintext listen address. Requires `token` or `insecure` unless loopback.")
@@ -138,11 +132,10 @@ pub(crate) static UNLIMITED: Setting<bool> = key("unlimited", Boolean)
     .or("false")
     .typed();
 
-pub(crate) static REQUESTS_PER_UNIT: Setting<u64> =
-    key("requests_per_unit", Integer(0, 1_000_000_000_000))
-        .means("Limit; 0 denies everything.")
-        .or_else("required unless unlimited")
-        .typed();
+pub(crate) static REQUESTS_PER_UNIT: Setting<u64> = key("requests_per_unit", Integer(0, 1_000_000_000_000))
+    .means("Limit; 0 denies everything.")
+    .or_else("required unless unlimited")
+    .typed();
 
 static RATE_LIMIT: Settings = section(
     "rate_limit",

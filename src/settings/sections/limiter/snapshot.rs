@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-
-use crate::model::limits::{KEPT_WINDOW_MIN, SnapshotConfig, LimitsConfig};
 use crate::diagnostics::error::{At, Report};
+use crate::model::limits::{KEPT_WINDOW_MIN, LimitsConfig, SnapshotConfig};
 use crate::model::replication::SyncConfig;
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
@@ -13,12 +12,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Duration as Between, Text};
 use crate::sections::syntax::path;
 use weir_rules::SyncMode;
-
-
-
-
-
-
 
 static PATH: Setting<PathBuf> = key("path", Text(&FILE))
     .means("Snapshot file; one per node.")

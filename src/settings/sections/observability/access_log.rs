@@ -5,23 +5,15 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::model::observability::{AccessLogFormat, AccessLogConfig, AccessLogPath};
 use crate::diagnostics::error::did_you_mean;
+use crate::model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::share;
 use crate::schema::values::Values::{Bytes, Either, Share, Text, Words};
+use crate::schema::values::share;
 use crate::sections::syntax::path;
 use crate::text::scalars::{Wrong, shown, word, wrong};
-
-
-
-
-
-
-
-
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),

@@ -9,8 +9,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Text};
 use crate::sections::syntax::log_filter;
 
-
-
 static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
     .means(
         "Log level (`error`, `warn`, `info`, `debug`, `off`) or per-target levels (`info,weir=debug`). \

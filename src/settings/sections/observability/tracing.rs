@@ -6,12 +6,10 @@ use crate::model::observability::TracingConfig;
 use crate::schema::forms::COLLECTOR;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::share;
 use crate::schema::values::Values::{Share, Text};
+use crate::schema::values::share;
 use crate::sections::syntax::target;
 use crate::text::scalars::{Wrong, shown, wrong};
-
-
 
 static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR))
     .means(

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::model::replication::ClusterConfig;
 use crate::diagnostics::error::{Origin, Report};
+use crate::model::replication::ClusterConfig;
 use crate::model::surroundings::Surroundings;
 use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, REACHABLE, SECRET, SEED, SERVICE};
 use crate::schema::section_reader::{Found, Section};
@@ -17,10 +17,6 @@ use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
 use crate::sections::syntax::{cluster_id, path, reachable, secret_text, seed, service};
 use crate::text::format::text;
 use crate::text::scalars::{secret, socket_addr};
-
-
-
-
 
 static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
     .means("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
@@ -156,11 +152,7 @@ pub(crate) static CLUSTER: Settings = section(
 );
 
 /// Reads the section.
-pub(crate) fn read(
-    root: &mut Section<'_>,
-    surroundings: &Surroundings,
-    report: &Report,
-) -> ClusterConfig {
+pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: &Report) -> ClusterConfig {
     let mut section = root.section("cluster");
     let id = section.read(&ID);
     let gossip = section.find(&GOSSIP);

@@ -7,13 +7,11 @@ use serde_json::json;
 use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::share;
 use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Integer, Share, Words};
+use crate::schema::values::share;
 use crate::sections::syntax::sync_mode;
 use crate::text::format::text;
 use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
-
-
 
 /// How a rule is kept, in the cluster or by itself.
 pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];

@@ -2,17 +2,14 @@
 
 use std::sync::Arc;
 
-
+use super::values::one_line;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, wrong};
-use super::values::one_line;
 use weir_auth::HtpasswdUser;
 
 /// Larger directories belong in consumers or behind `external_auth`.
 const USERS_MAX: usize = 10_000;
-
-
 
 impl BasicAuth {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
@@ -28,14 +25,6 @@ impl BasicAuth {
             users: users.into(),
         })
     }
-
-    
-
-    
-
-    
-
-    
 }
 
 pub(crate) fn user(line: &str) -> Result<HtpasswdUser, Wrong> {

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::maxima;
+use super::reader::check_count;
 use crate::diagnostics::error::{At, Report};
+use crate::maxima;
 use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::schema::forms::REDACTED;
-use super::reader::check_count;
 
 /// Two routes with a match that is the same for the same host and listener: the second would never be reached. `at` is
 /// the place of all routes, `at_of` that of one.

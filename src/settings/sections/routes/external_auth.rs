@@ -3,25 +3,21 @@
 use std::fmt;
 use std::time::Duration;
 
-use http::uri::PathAndQuery;
 use http::Method;
+use http::uri::PathAndQuery;
 
+use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
+use super::values::{changed_header, method};
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::schema::section_reader::{Found, Section};
 use crate::text::format::text;
 use crate::text::scalars::{Wrong, plain_name, wrong};
-use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
-use super::values::{changed_header, method};
 
 /// The placeholders of [`ExternalAuth::sign_in`].
 const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
 
 /// Browsers and proxies accept at least this much in a URL.
 const URL_BYTES_MAX: usize = 2048;
-
-
-
-
 
 impl ExternalAuth {
     /// Reads the section, and adds its upstream to those that must exist.
@@ -44,8 +40,6 @@ impl ExternalAuth {
             upstream: upstream?.value,
         })
     }
-
-    
 }
 
 fn is_url_text(text: &str) -> bool {

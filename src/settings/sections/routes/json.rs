@@ -5,7 +5,10 @@ use serde_json::{Map, Value, json};
 
 use crate::model::extensions::Extensions;
 use crate::model::routes::changes::Changes;
-use crate::model::routes::route::{FixedResponse, Forward, Mirror, PartAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, ValueMatch};
+use crate::model::routes::route::{
+    FixedResponse, Forward, Mirror, PartAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig,
+    RouteMatch, RoutePart, RoutingConfig, UpstreamHost, ValueMatch,
+};
 use crate::request::path::EscapedSlashes;
 use crate::schema::values::share;
 use crate::sections::consumers::auth::auth_to_json;
@@ -211,4 +214,3 @@ impl Extensions {
         json
     }
 }
-

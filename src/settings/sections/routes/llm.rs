@@ -2,18 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-
-use crate::model::routes::llm::{model_pattern, LlmConfig};
+use super::settings::INCLUDE_USAGE;
 use crate::diagnostics::error::Report;
+use crate::model::routes::llm::{LlmConfig, model_pattern};
 use crate::model::routes::route::{Forward, PartAction, RouteAction, RoutePart};
 use crate::schema::section_reader::{Found, Section};
 use crate::text::scalars::{Wrong, plain_name, shown, word, wrong};
-use super::settings::INCLUDE_USAGE;
 
 /// Patterns are compared one after the other.
 const MODELS_MAX: usize = 1000;
-
-
 
 impl LlmConfig {
     /// Reads the key from the section of a `route`, and adds its upstreams to those that must exist.
@@ -85,11 +82,7 @@ impl LlmConfig {
         parts.extend(missing.into_iter().map(|upstream| part(0, to(upstream))));
         Some(RouteAction::Split(parts))
     }
-
-    
 }
-
-
 
 fn is_on(text: &str) -> Result<bool, Wrong> {
     match word(text) {

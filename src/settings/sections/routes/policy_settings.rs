@@ -2,9 +2,14 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{COOKIE_ATTRIBUTES, FIELD, HEADER_NAME, HTPASSWD_LINE, LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY, PATTERN, REFERENCE, SIGN_IN_URL, VALUE};
+use crate::schema::forms::{
+    COOKIE_ATTRIBUTES, FIELD, HEADER_NAME, HTPASSWD_LINE, LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY,
+    PATTERN, REFERENCE, SIGN_IN_URL, VALUE,
+};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, ByName, Bytes, Duration as Between, Either, Integer, Keys, List, Text, Words};
+use crate::schema::values::Values::{
+    Boolean, ByName, Bytes, Duration as Between, Either, Integer, Keys, List, Text, Words,
+};
 use crate::sections::consumers::settings::AUTH;
 
 pub(crate) static BODY_BYTES_MAX: Setting<Option<u64>> = key(

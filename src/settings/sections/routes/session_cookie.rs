@@ -1,12 +1,9 @@
 //! The key `session_cookie`: a random cookie by which an upstream keeps a client on one endpoint.
 
-
+use super::values::{header_name, header_value};
 use crate::model::routes::policies::SessionCookie;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::values::{header_name, header_value};
-
-
 
 impl SessionCookie {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
@@ -20,8 +17,6 @@ impl SessionCookie {
             name: section.value("name", name)?.value,
         })
     }
-
-    
 }
 
 /// Cookie names are tokens like header names (RFC 6265 §4.1.1), but keep their case.

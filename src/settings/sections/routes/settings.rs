@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER, METHOD, NAME, PATH, PATTERN, REFERENCE, REPLACEMENT, VALUE, VALUE_PATTERN};
-use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, ByName, Duration as Between, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words};
 use super::policy_settings::{CHANGES, TERMS};
+use crate::schema::forms::{
+    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER, METHOD, NAME, PATH, PATTERN, REFERENCE,
+    REPLACEMENT, VALUE, VALUE_PATTERN,
+};
+use crate::schema::setting::{Setting, Settings, key, section};
+use crate::schema::values::Values::{
+    Boolean, ByName, Duration as Between, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words,
+};
 
 pub(crate) static ROUTING: Settings = section(
     "routing",
@@ -37,11 +42,10 @@ pub(crate) static PRESERVE_HOST: Setting<bool> = key("preserve_host", Boolean)
     .or("true")
     .typed();
 
-pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> =
-    key("response_timeout", Between("0s", "1day"))
-        .means("Per-try timeout for response headers; `0s` disables.")
-        .or_else("upstream's value")
-        .typed();
+pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("0s", "1day"))
+    .means("Per-try timeout for response headers; `0s` disables.")
+    .or_else("upstream's value")
+    .typed();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("0s", "1day"))
     .means("Timeout for stalled bodies during a response; `0s` disables.")

@@ -38,10 +38,6 @@ fn too_long(window: WindowLimit) -> String {
 }
 
 impl Config {
-    
-
-    
-
     /// Why the mode of the cluster cannot become `mode` while this configuration holds: the same as what a check
     /// of it would say, in a sentence. `None` where nothing stands against it.
     #[must_use]

@@ -1,11 +1,11 @@
 //! What a rule counts by: `by`, `missing`, `ipv4_prefix`, `ipv6_prefix`.
 
+use super::settings as keys;
 use crate::diagnostics::error::{Report, did_you_mean};
 use crate::schema::section_reader::Section;
 use crate::sections::syntax::count_by;
 use crate::text::scalars::{Wrong, shown, wrong};
 use crate::tree::Node;
-use super::settings as keys;
 use weir_rules::{CountBy, Missing};
 
 /// What the keys say.

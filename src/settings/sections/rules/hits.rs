@@ -6,13 +6,13 @@ use std::sync::Arc;
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
 
+use super::{settings as keys, token_costs};
 use crate::diagnostics::error::{At, Report};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::sections::routes::values::{matched_header, method};
 use crate::sections::syntax::{hits, rule_text};
 use crate::text::scalars::Wrong;
-use super::{token_costs, settings as keys};
 use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 /// What a rule says of the hits of its requests.

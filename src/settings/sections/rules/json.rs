@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::{limit_kinds, options, token_costs};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::text::format::period_text;
-use super::{limit_kinds, options, token_costs};
 use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::settings as keys;
+use super::token_costs::in_unit;
 use crate::diagnostics::error::{At, Report};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::syntax::window_limit;
 use crate::text::format::{period_text, text};
 use crate::text::scalars::{duration, integer};
-use super::settings as keys;
-use super::token_costs::in_unit;
 use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 /// The keys that this module reads and writes.

@@ -1,19 +1,18 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
-mod positions;
-pub(super) mod windows;
-pub(super) mod selectors;
-mod token_costs;
-pub(crate) mod json;
-mod scope;
-pub(crate) mod reachability;
-mod overrides;
-mod options;
-pub(crate) mod limit_kinds;
-mod hits;
-mod denied;
-mod count_by;
 pub(crate) mod bounded_mode;
+mod count_by;
+mod denied;
+mod hits;
+pub(crate) mod json;
+pub(crate) mod limit_kinds;
+mod options;
+mod overrides;
+mod positions;
+pub(crate) mod reachability;
 pub(crate) mod rule;
+mod scope;
+pub(super) mod selectors;
 pub(super) mod settings;
-
+mod token_costs;
+pub(super) mod windows;

@@ -3,13 +3,13 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::diagnostics::suggestions;
+use super::{denied, hits, settings as keys};
 use crate::diagnostics::error::Report;
+use crate::diagnostics::suggestions;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::replication::bounded::without_share;
 use crate::sections::syntax::{overflow, rule_text};
 use crate::text::scalars::Wrong;
-use super::{denied, hits, settings as keys};
 use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 /// Reads the options of a rule that is decided by `mode`.

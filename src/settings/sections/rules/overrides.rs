@@ -2,6 +2,9 @@
 
 use std::collections::HashMap;
 
+use super::hits::WrittenHits;
+use super::positions::{Places, Written};
+use super::{limit_kinds, selectors, windows};
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
@@ -9,9 +12,6 @@ use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, unique_name};
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::{limit_kinds, selectors, windows};
-use super::hits::WrittenHits;
-use super::positions::{Places, Written};
 use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
 /// Why bounded mode cannot honor `counters: shared`.

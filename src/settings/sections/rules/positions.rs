@@ -1,32 +1,26 @@
 //! TODO: the job of this module.
 
-
 use crate::diagnostics::error::At;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
 use crate::model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Section;
-use super::json::{all_to_json, digest_texts, listed};
-use super::overrides::SHARED_IN_BOUNDED;
-use super::reachability::check_reach;
-use super::selectors::{Everywhere, everywhere};
-use super::windows::check_windows;
 
 /// A rule, and where it was written.
 pub(crate) struct Written {
     pub(crate) rule: RuleDefinition,
-    places: Places,
+    pub(super) places: Places,
 }
 
 /// Where a rule is, and the keys that say whom it concerns.
 pub(super) struct Places {
-    whole: At,
+    pub(super) whole: At,
     keys: [At; 7],
 }
 
 impl Places {
-    fn of(section: &Section<'_>) -> Self {
+    pub(super) fn of(section: &Section<'_>) -> Self {
         Self {
             whole: section.at.clone(),
             keys: ["by", "for", "exempt", "deny", "one_of", "report", "counters"]
@@ -35,10 +29,9 @@ impl Places {
     }
 
     /// Where `key` is, or would be.
-    fn at_of(&self, key: &str) -> At {
+    pub(super) fn at_of(&self, key: &str) -> At {
         let wanted = self.whole.child(key);
         let found = self.keys.iter().find(|at| at.key == wanted.key);
         found.cloned().unwrap_or(wanted)
     }
 }
-

@@ -2,14 +2,14 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::positions::Written;
+use super::selectors::Everywhere;
 use crate::diagnostics::error::{At, Report, did_you_mean};
 use crate::model::extensions::Extensions;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Found;
-use super::positions::Written;
-use super::selectors::Everywhere;
 use weir_auth::Source;
 use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 

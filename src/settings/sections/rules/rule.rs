@@ -3,9 +3,12 @@
 //! One file for each thing that a rule says, with its keys. A setting that a rule does not need stands in [`Rule::new`]
 //! with its default.
 
-pub(crate) mod kinds;
-
-use super::positions::{Written, Places};
+use super::json::{all_to_json, digest_texts, listed};
+use super::overrides::SHARED_IN_BOUNDED;
+use super::positions::{Places, Written};
+use super::reachability::check_reach;
+use super::selectors::{Everywhere, everywhere};
+use super::windows::check_windows;
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
@@ -16,19 +19,7 @@ use crate::schema::section_reader::Section;
 use crate::sections::names::{Names, unique_name};
 use crate::sections::syntax::{rule_text, sync_mode};
 use crate::text::scalars::{Wrong, boolean};
-use super::json::{all_to_json, digest_texts, listed};
-use super::overrides::SHARED_IN_BOUNDED;
-use super::reachability::check_reach;
-use super::selectors::{Everywhere, everywhere};
-use super::windows::check_windows;
 use weir_rules::{Period, Rule, SyncMode};
-
-
-
-
-
-
-
 
 /// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
 pub(crate) fn read(

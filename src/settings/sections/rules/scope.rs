@@ -1,7 +1,7 @@
 //! Which requests a rule applies to: `route`, `upstream`.
 
-use crate::maxima;
 use crate::diagnostics::error::Report;
+use crate::maxima;
 use crate::schema::section_reader::Section;
 use crate::sections::names::Names;
 use crate::text::scalars::plain_name;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::settings::PRICE_MAX;
 use crate::diagnostics::error::Report;
 use crate::model::routes::llm::model_pattern;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, shown, word, wrong};
-use super::settings::PRICE_MAX;
 use weir_rules::{Money, Price, RuleError, TokenCost};
 
 /// More than the largest providers offer.

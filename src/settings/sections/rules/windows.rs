@@ -1,11 +1,11 @@
 //! How much a rule admits and over which time: `windows`, and the other kinds of limits in `kinds`.
 
+use super::token_costs::in_unit;
+use super::{bounded_mode, limit_kinds};
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::syntax::rule_text;
-use super::{limit_kinds, bounded_mode};
-use super::token_costs::in_unit;
 use weir_rules::{SyncMode, WindowLimit};
 
 /// Most windows of one rule: the six of the calendar, and room for as many of other lengths.

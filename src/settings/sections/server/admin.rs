@@ -14,10 +14,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::Text;
 use crate::text::scalars::{secret, socket_addr};
 
-
-
-
-
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .means("Admin API address. Requires `token` unless loopback.")
     // Next to the client port; loopback, since the admin API can switch the whole cluster's mode.
@@ -40,11 +36,7 @@ static TOKEN: Setting<String> = key("token", Text(&SECRET))
 pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
 
 /// Reads the section. Clients connect to what `listen` has.
-pub(crate) fn read(
-    root: &mut Section<'_>,
-    listen: &[Found<ListenerConfig>],
-    report: &Report,
-) -> AdminConfig {
+pub(crate) fn read(root: &mut Section<'_>, listen: &[Found<ListenerConfig>], report: &Report) -> AdminConfig {
     let mut section = root.section("admin");
     let address = section.find(&LISTEN);
     let token = section.find(&TOKEN);

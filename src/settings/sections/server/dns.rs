@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::model::server::DnsConfig;
 use crate::diagnostics::error::{At, Report};
+use crate::model::server::DnsConfig;
 use crate::schema::forms::ADDRESS;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
 use crate::text::format::text;
 use crate::text::scalars::socket_addr;
-
-
 
 impl DnsConfig {
     /// The shortest time is longer than the longest.

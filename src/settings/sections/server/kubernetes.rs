@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 use serde_json::json;
 
-use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 use crate::diagnostics::error::{Report, did_you_mean};
-use crate::schema::forms::{ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT, SHARED_HOST};
+use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
+use crate::schema::forms::{
+    ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT, SHARED_HOST,
+};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, ByName, Keys, List, Text, Words};
@@ -19,12 +21,6 @@ use crate::text::scalars::{Wrong, shown, wrong};
 const LABEL_BYTES_MAX: usize = 63;
 /// Longest annotation that is given to Services.
 const ANNOTATION_BYTES_MAX: usize = 4096;
-
-
-
-
-
-
 
 static ENABLED: Setting<bool> = key("enabled", Boolean)
     .means("Load [Gateway API and Ingress resources](gateway-api.md) in addition to the file.")

@@ -5,38 +5,21 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-
 use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
-use crate::model::listeners::{ClientAuth, TlsVersion, clash, ListenerConfig, TlsConfig, ClientAuthConfig, CertificateConfig};
+use crate::model::listeners::{
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
+};
 use crate::model::proxy::ProxyConfig;
 use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Either, Keys, List, ListOfKeys, Text, Words};
 use crate::sections::names::note_name;
-use crate::sections::syntax::{pem, is_host_name};
+use crate::sections::syntax::{is_host_name, pem};
 use crate::text::scalars::{Wrong, shown, socket_addr, wrong};
 
 /// Longest name: that of a host, so that names can be made of such.
 const NAME_BYTES_MAX: usize = 253;
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
-
 
 pub(crate) static LISTEN: Setting<SocketAddr> = key(
     "listen",
@@ -165,8 +148,6 @@ pub(crate) fn read(
     }
     (listeners, forward_auth)
 }
-
-
 
 /// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
 pub(crate) fn check_trust(
@@ -334,7 +315,3 @@ pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
         }
     }
 }
-
-
-
-

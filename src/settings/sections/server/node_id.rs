@@ -21,11 +21,7 @@ pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .read_by(node_id);
 
 /// Reads it, or takes it from the surroundings.
-pub(crate) fn read(
-    root: &mut Section<'_>,
-    surroundings: &Surroundings,
-    report: &Report,
-) -> Option<NodeId> {
+pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: &Report) -> Option<NodeId> {
     if root.has("node_id") {
         return root.find(&NODE_ID).map(|found| found.value);
     }

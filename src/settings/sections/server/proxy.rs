@@ -6,23 +6,19 @@ use http::HeaderName;
 use ipnet::IpNet;
 use serde_json::json;
 
-use crate::model::proxy::{HeaderCase, ProxyConfig, ClientIpHeader};
 use crate::diagnostics::error::did_you_mean;
+use crate::model::proxy::{ClientIpHeader, HeaderCase, ProxyConfig};
 use crate::model::surroundings::Surroundings;
 use crate::schema::forms::{HEADER_NAME, NETWORK};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words};
+use crate::schema::values::Values::{
+    Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words,
+};
 use crate::sections::routes::values::header_name;
 use crate::sections::syntax::network;
 use crate::text::format::text;
 use crate::text::scalars::{Wrong, shown, wrong};
-
-
-
-
-
-
 
 pub(crate) fn header_case(text: &str) -> Result<HeaderCase, Wrong> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
@@ -249,10 +245,7 @@ pub(crate) static PROXY: Settings = section(
 );
 
 /// Reads the section. Also returns the `client_ip_header` if it holds a single address.
-pub(crate) fn read(
-    root: &mut Section<'_>,
-    surroundings: &Surroundings,
-) -> (ProxyConfig, Option<HeaderName>) {
+pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings) -> (ProxyConfig, Option<HeaderName>) {
     let mut section = root.section("proxy");
     let processors = surroundings.processors.unwrap_or(1).clamp(1, 256);
     let trusted_proxies = section.list(&TRUSTED_PROXIES);

@@ -9,8 +9,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Duration as Between, Either, Words};
 use crate::text::format::text_or;
 
-
-
 static INTERVAL: Setting<Option<Duration>> =
     key("interval", Either(&[Words(&["never"]), Between("1s", "1h")]))
         .means(
@@ -38,5 +36,3 @@ pub(crate) fn read(root: &mut Section<'_>) -> ReloadConfig {
     section.finish();
     reload
 }
-
-

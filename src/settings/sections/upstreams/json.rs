@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamTls};
-use crate::text::format::text;
 use super::values::PROTOCOLS;
+use crate::model::upstreams::upstream::{
+    EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamTls,
+};
+use crate::text::format::text;
 
 impl UpstreamConfig {
     pub(crate) fn to_json(&self) -> Value {

@@ -1,8 +1,7 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
-pub(super) mod timeouts;
 mod json;
-mod values;
-pub(crate) mod upstream;
 pub(super) mod settings;
-
+pub(super) mod timeouts;
+pub(crate) mod upstream;
+mod values;

@@ -5,24 +5,24 @@ use std::time::Duration;
 use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, SERVER, STATUSES};
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values;
-use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words};
+use crate::schema::values::Values::{
+    Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words,
+};
 
 /// Statuses that tell of a server in trouble.
 const FAILURE: Values = Either(&[Integer(429, 429), Integer(500, 599)]);
 
-pub(crate) static CONNECT_TIMEOUT: Setting<Duration> =
-    key("connect_timeout", Between("1ms", "5m"))
-        .means("Connect timeout.")
-        // Within a data centre a connection takes milliseconds; two seconds survive one lost SYN (retried after one).
-        .or("2s")
-        .typed();
+pub(crate) static CONNECT_TIMEOUT: Setting<Duration> = key("connect_timeout", Between("1ms", "5m"))
+    .means("Connect timeout.")
+    // Within a data centre a connection takes milliseconds; two seconds survive one lost SYN (retried after one).
+    .or("2s")
+    .typed();
 
-pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> =
-    key("response_timeout", Between("1ms", "1day"))
-        .means("Timeout for response headers.")
-        // What nginx, Envoy's peers and Kong wait for an answer.
-        .or("1m")
-        .typed();
+pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("1ms", "1day"))
+    .means("Timeout for response headers.")
+    // What nginx, Envoy's peers and Kong wait for an answer.
+    .or("1m")
+    .typed();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("1ms", "1day"))
     .means("Timeout for stalled bodies during a response.")
@@ -62,12 +62,11 @@ pub(crate) static PENDING_MAX: Setting<u32> = key("pending_max", Integer(0, 1_00
     .or("1024")
     .typed();
 
-pub(crate) static PENDING_TIMEOUT: Setting<Duration> =
-    key("pending_timeout", Between("1ms", "5m"))
-        .means("Queue timeout.")
-        // A request that found no connection for a second would better be told.
-        .or("1s")
-        .typed();
+pub(crate) static PENDING_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
+    .means("Queue timeout.")
+    // A request that found no connection for a second would better be told.
+    .or("1s")
+    .typed();
 
 pub(crate) static SLOW_START: Setting<Duration> = key("slow_start", Between("0s", "1h"))
     .means("Traffic ramp-up time for new or recovered endpoints. Incompatible with `hash`.")
@@ -246,11 +245,10 @@ static HEALTH: Settings = section(
     ],
 );
 
-pub(crate) static ACCEPT_ANY_CERTIFICATE: Setting<bool> =
-    key("insecure_accept_any_certificate", Boolean)
-        .means("Disable certificate verification. For testing only.")
-        .or("false")
-        .typed();
+pub(crate) static ACCEPT_ANY_CERTIFICATE: Setting<bool> = key("insecure_accept_any_certificate", Boolean)
+    .means("Disable certificate verification. For testing only.")
+    .or("false")
+    .typed();
 
 static TLS: Settings = section(
     "upstream_tls",

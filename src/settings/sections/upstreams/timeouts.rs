@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use super::settings as keys;
 use crate::model::routes::route::{PartAction, RouteAction};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::Setting;
-use super::settings as keys;
 
 /// The timeouts of one upstream.
 #[derive(Clone, Copy)]

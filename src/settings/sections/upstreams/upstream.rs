@@ -2,16 +2,21 @@
 
 use std::time::Duration;
 
+use super::settings as keys;
+use super::timeouts::UpstreamTimeouts;
+use super::values::{
+    RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range, values_of,
+};
 use crate::diagnostics::error::Report;
 use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::load_balancing::Balance;
-use crate::model::upstreams::upstream::{EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol, UpstreamTls};
+use crate::model::upstreams::upstream::{
+    EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
+    UpstreamTls,
+};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
 use crate::text::scalars::Wrong;
-use super::settings as keys;
-use super::timeouts::UpstreamTimeouts;
-use super::values::{RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range, values_of};
 
 /// Reads all of an upstream but its name and `timeouts`.
 pub(crate) fn upstream(

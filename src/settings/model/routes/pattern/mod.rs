@@ -1,6 +1,5 @@
 //! Anchored regular expressions, and replacements for their matches.
 
-
 mod cache;
 
 use std::fmt;

@@ -2,17 +2,22 @@
 
 use http::{HeaderValue, StatusCode};
 
+use super::traffic_split::PARTS_MAX;
+use super::{AllRoutes, Reader, check_count};
 use crate::diagnostics::error::At;
 use crate::model::routes::changes::HeaderChanges;
 use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::pattern::{Pattern, Replacement};
-use crate::model::routes::route::{FixedResponse, Forward, PathChange, PathMatch, Redirect, RouteAction, RouteMatch, UpstreamHost};
+use crate::model::routes::route::{
+    FixedResponse, Forward, PathChange, PathMatch, Redirect, RouteAction, RouteMatch, UpstreamHost,
+};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::routes::settings as keys;
-use crate::sections::routes::values::{body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status, upstream_host};
+use crate::sections::routes::values::{
+    body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status,
+    upstream_host,
+};
 use crate::text::scalars::{plain_name, wrong};
-use super::{AllRoutes, Reader, check_count};
-use super::traffic_split::PARTS_MAX;
 
 /// What only a route to an upstream has.
 const OF_FORWARDING: [&str; 10] = [

@@ -2,12 +2,14 @@
 
 use std::collections::HashMap;
 
+use super::{ReadName, Reader, off};
 use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::routes::policy_settings::ALWAYS;
-use crate::sections::routes::values::{changed_header, changed_request_header, compared_text, header_value, requested_text, requested_value};
+use crate::sections::routes::values::{
+    changed_header, changed_request_header, compared_text, header_value, requested_text, requested_value,
+};
 use crate::text::scalars::Wrong;
-use super::{ReadName, Reader, off};
 
 /// A name, how it is spelt, and the values under it.
 type Named<N, V> = (Found<N>, String, Vec<Found<V>>);

@@ -1,24 +1,34 @@
 //! From sections of a file to routes.
 
-mod policies;
-mod traffic_split;
 mod action;
 mod changes;
+mod policies;
+mod traffic_split;
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
+use super::settings as keys;
+use super::values::{
+    compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, path_start,
+    pattern, scheme, value_pattern,
+};
 use crate::diagnostics::error::{At, Report};
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 use crate::model::routes::external_auth::ExternalAuth;
-use crate::model::routes::llm::{model_pattern, LlmConfig};
-use crate::model::routes::pattern::{plain_beginning, PatternError, literal_prefix};
-use crate::model::routes::policies::{Origins, IpRestriction, CorrelationId, OriginMatch, IdGenerator, CorsConfig, SessionCookie, RouteTerms};
-use crate::model::routes::route::{Forward, RouteAction, UpstreamHost, HeaderMatch, PathMatch, QueryMatch, RouteConfig, RouteMatch, RoutingConfig, ValueMatch};
+use crate::model::routes::llm::{LlmConfig, model_pattern};
+use crate::model::routes::pattern::{PatternError, literal_prefix, plain_beginning};
+use crate::model::routes::policies::{
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+};
+use crate::model::routes::route::{
+    Forward, HeaderMatch, PathMatch, QueryMatch, RouteAction, RouteConfig, RouteMatch, RoutingConfig,
+    UpstreamHost, ValueMatch,
+};
 use crate::model::routes::template::Circumstances;
 use crate::model::routes::user_agents::{AgentPattern, UserAgents};
-use crate::operations::quota::{QuotaOmission, QuotaRule, CredentialType};
+use crate::operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::consumers::consumer;
 use crate::sections::names::Names;
@@ -27,8 +37,6 @@ use crate::sections::routes::passthrough::check_passthrough;
 use crate::sections::routes::values::refused_header;
 use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
 use crate::tree::{Node, Value};
-use super::settings as keys;
-use super::values::{compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, path_start, pattern, scheme, value_pattern};
 use weir_auth::AuthConfig;
 
 /// Most matches of one route, and most conditions of a match on headers or query: what Gateway API allows.
@@ -325,4 +333,3 @@ impl RouteConfig {
         }
     }
 }
-

@@ -2,17 +2,21 @@
 
 use http::{HeaderName, Method, StatusCode};
 
+use super::{Reader, off};
 use crate::diagnostics::error::did_you_mean;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::model::routes::external_auth::ExternalAuth;
-use crate::model::routes::policies::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie};
+use crate::model::routes::policies::{
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+};
 use crate::model::routes::user_agents::{AgentPattern, UserAgents};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::sections::routes::policy_settings as keys;
-use crate::sections::routes::values::{changed_header, error_status, header_name, method, one_line, origin, pattern};
+use crate::sections::routes::values::{
+    changed_header, error_status, header_name, method, one_line, origin, pattern,
+};
 use crate::sections::syntax::network;
 use crate::text::scalars::{Wrong, shown, wrong};
-use super::{Reader, off};
 
 /// What a page may do unless its route says otherwise: every method that Weir forwards.
 const METHODS: [Method; 7] = [

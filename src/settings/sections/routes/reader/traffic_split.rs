@@ -1,11 +1,11 @@
 //! From sections of a file to the upstreams that share the requests of a route, or get copies of them.
 
+use super::{Reader, check_count};
 use crate::model::routes::route::{Forward, Mirror, PartAction, RouteAction, RoutePart};
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::error_status;
 use crate::text::scalars::plain_name;
-use super::{Reader, check_count};
 
 /// Most upstreams that share the requests of a route: four times what Gateway API allows. Each is looked at for each request.
 pub(super) const PARTS_MAX: usize = 64;
