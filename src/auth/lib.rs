@@ -31,4 +31,3 @@ pub use jwt::tenant::PLACEHOLDER as TENANT_PLACEHOLDER;
 pub use jwt::token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
 pub use policy::AuthConfig;
 pub use rejection::{Rejection, TokenRejection, Unproven};
-

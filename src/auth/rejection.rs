@@ -1,6 +1,5 @@
 //! Reasons for failed authentication, as reported in the access log and in metrics.
 
-
 /// A failed authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -39,10 +39,6 @@ mod tree;
 mod warnings;
 pub mod yaml;
 
-use std::borrow::Borrow;
-use std::fmt;
-use std::path::PathBuf;
-use std::sync::Arc;
 
 pub use diagnostics::error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
 pub use diagnostics::key_path::{KeyPath, Step};
@@ -91,16 +87,12 @@ pub use reference::rule_object::{rule_object_schema, rule_of_object};
 pub use sections::rules::bounded_mode::LONG_WINDOW;
 pub use text::scalars::shown;
 pub use tree::{Entry, Node, Value};
-use weir_auth::Consumer;
 pub use weir_auth::pem::PemSource;
-use weir_rules::NodeId;
 pub use weir_rules::WithoutShare;
 pub use yaml::Bounds;
 
 #[doc(hidden)]
 pub use load::secrets::SecretSources;
-#[cfg(test)]
-pub(crate) use load::yaml_parser::BOUNDS;
 #[doc(hidden)]
 pub use model::counter_names::CounterNames;
 #[doc(hidden)]

@@ -90,12 +90,11 @@ impl Node {
 
     /// The error for a value that should be a mapping.
     pub(crate) fn no_section(&self) -> ConfigError {
-        ConfigError {
-            origin: self.origin.clone(),
-            key: String::new(),
-            problem: format!("expected a mapping, found {}", self.kind()),
-            remedy: "add indented `KEY: VALUE` lines below it".to_owned(),
-        }
+        ConfigError::new(
+            self.origin.clone(),
+            format!("expected a mapping, found {}", self.kind()),
+            "add indented `KEY: VALUE` lines below it",
+        )
     }
 
     /// The place of this node under `key`.

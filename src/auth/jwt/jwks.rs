@@ -105,8 +105,16 @@ pub struct FetchOptions {
 
 impl FetchOptions {
     #[doc(hidden)]
-    pub fn new(discovered_issuer: Option<String>, ca: Option<PathBuf>, bearer_token_file: Option<PathBuf>) -> Self {
-        Self { discovered_issuer, ca, bearer_token_file }
+    pub fn new(
+        discovered_issuer: Option<String>,
+        ca: Option<PathBuf>,
+        bearer_token_file: Option<PathBuf>,
+    ) -> Self {
+        Self {
+            discovered_issuer,
+            ca,
+            bearer_token_file,
+        }
     }
 
     /// Whether the URL is an OIDC discovery document instead of a JWKS.

@@ -127,6 +127,7 @@ impl TokenKey {
     }
 
     /// SHA-256 of the key material, which is the same after a reload or a new fetch.
+    #[doc(hidden)]
     pub fn fingerprint(&self) -> &[u8; 32] {
         &self.fingerprint
     }

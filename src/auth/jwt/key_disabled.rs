@@ -52,7 +52,8 @@ impl TokenKey {
         true
     }
 
-    pub(crate) fn fingerprint(&self) -> &[u8; 32] {
+    #[doc(hidden)]
+    pub fn fingerprint(&self) -> &[u8; 32] {
         &[0; 32]
     }
 

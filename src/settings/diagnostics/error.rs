@@ -68,6 +68,18 @@ pub struct ConfigError {
     pub remedy: String,
 }
 
+impl ConfigError {
+    /// Returns an error that is not about one key.
+    pub(crate) fn new(origin: Origin, problem: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self {
+            origin,
+            key: String::new(),
+            problem: problem.into(),
+            remedy: remedy.into(),
+        }
+    }
+}
+
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.origin)?;

@@ -33,16 +33,17 @@ impl Layer {
     /// # Errors
     /// The text is empty, too large, not YAML, or has other keys. The consumers are not checked here.
     pub fn add_consumers(&mut self, name: &str, text: &str) -> Result<(), ConfigErrors> {
-        let bounds = yaml_parser::Bounds {
+        let bounds = crate::yaml::Bounds {
             bytes: CONSUMERS_FILE_BYTES_MAX,
             nodes: NODES_MAX,
         };
         let root = yaml_parser::parse(name, text, bounds)?;
-        let wrong = |origin: &Origin| ConfigError {
-            origin: origin.clone(),
-            key: String::new(),
-            problem: "a consumers file must contain only a `consumers` list".to_owned(),
-            remedy: "start with `consumers:`, followed by one `- name: …` entry per consumer".to_owned(),
+        let wrong = |origin: &Origin| {
+            ConfigError::new(
+                origin.clone(),
+                "a consumers file must contain only a `consumers` list",
+                "start with `consumers:`, followed by one `- name: …` entry per consumer",
+            )
         };
         let Value::Map(entries) = root.value else {
             return Err(wrong(&root.origin).into());

@@ -1,13 +1,10 @@
 //! A partial configuration: a tree of texts, each with the place it was written, and how one such tree
 //! is laid over another.
 
-use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
-use crate::diagnostics::suggestions;
 use crate::schema::setting::Absent;
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
@@ -100,23 +97,13 @@ impl Layer {
 
     /// Notes that what `origin` says makes no sense here.
     pub fn refuse(&mut self, origin: Origin, problem: &str, remedy: &str) {
-        self.conflicts.push(ConfigError {
-            origin,
-            key: String::new(),
-            problem: problem.to_owned(),
-            remedy: remedy.to_owned(),
-        });
+        self.conflicts.push(ConfigError::new(origin, problem, remedy));
     }
 
     /// Adds a warning about what `origin` sets.
     #[doc(hidden)]
     pub fn warn(&mut self, origin: Origin, problem: &str, remedy: &str) {
-        self.warnings.push(ConfigError {
-            origin,
-            key: String::new(),
-            problem: problem.to_owned(),
-            remedy: remedy.to_owned(),
-        });
+        self.warnings.push(ConfigError::new(origin, problem, remedy));
     }
 
     /// Whether it has no keys.
@@ -182,12 +169,11 @@ impl Layer {
             if let (Some(upper), Some(under)) = (self.root.get(key), lower.root.get(key))
                 && !under.node.is_empty_list()
             {
-                self.conflicts.push(ConfigError {
-                    origin: upper.node.origin.clone(),
-                    key: String::new(),
-                    problem: format!("cannot be combined with `{key}` of {}", under.key_origin),
-                    remedy: "remove one of them".to_owned(),
-                });
+                self.conflicts.push(ConfigError::new(
+                    upper.node.origin.clone(),
+                    format!("cannot be combined with `{key}` of {}", under.key_origin),
+                    "remove one of them",
+                ));
             }
         }
         if let (Some(upper), Some(under)) = (self.root.get("listen"), lower.root.get("listen"))
@@ -240,11 +226,10 @@ pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
         ),
     ];
     formats.into_iter().find_map(|(key, problem, remedy)| {
-        Some(ConfigError {
-            origin: root.get(key)?.key_origin.clone(),
-            key: String::new(),
-            problem: problem.to_owned(),
-            remedy: remedy.to_owned(),
-        })
+        Some(ConfigError::new(
+            root.get(key)?.key_origin.clone(),
+            problem,
+            remedy,
+        ))
     })
 }

@@ -1,10 +1,6 @@
 //! A merged layer to a [`Config`], or everything that is wrong with it.
 
 use std::borrow::Borrow;
-use std::fmt;
-use std::net::IpAddr;
-use std::path::PathBuf;
-use std::sync::Arc;
 
 use super::layer::Layer;
 use crate::diagnostics::error::{ConfigErrors, Report};
@@ -19,8 +15,6 @@ use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, relo
 use crate::sections::syntax::path;
 use crate::sections::traffic;
 use crate::{Config, load};
-use weir_auth::Consumer;
-use weir_rules::NodeId;
 
 /// Reads and checks a whole configuration.
 pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {

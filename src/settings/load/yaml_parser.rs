@@ -11,7 +11,7 @@ use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use crate::diagnostics::error::{ConfigError, Origin};
 use crate::tree::{Entry, Node, Value};
-pub use crate::yaml::Bounds;
+use crate::yaml::Bounds;
 use crate::yaml::Budget;
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
@@ -37,12 +37,11 @@ pub(crate) const BOUNDS: Bounds = Bounds {
 pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
-        return Err(ConfigError {
-            origin: second.begins.clone(),
-            key: String::new(),
-            problem: "multiple YAML documents are not supported".to_owned(),
-            remedy: "use one document per file".to_owned(),
-        });
+        return Err(ConfigError::new(
+            second.begins.clone(),
+            "multiple YAML documents are not supported",
+            "use one document per file",
+        ));
     }
     let first = documents.into_iter().next();
     Ok(first.map_or_else(|| Node::map(Origin::Nowhere), |document| document.root))
@@ -61,13 +60,13 @@ pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Doc
     let mut builder = Builder::new(name);
     let mut budget = Budget::new(bounds);
     if let Err(exceeded) = budget.begin(text) {
-        return Err(builder.error(builder.origin(1, 1), &exceeded.to_string(), ""));
+        return Err(ConfigError::new(builder.origin(1, 1), &exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
         let (event, span) = next.map_err(|error| builder.syntax_error(&error, text))?;
         let origin = builder.origin_of(span.start);
         if let Err(exceeded) = budget.count(&event) {
-            return Err(builder.error(origin, &exceeded.to_string(), ""));
+            return Err(ConfigError::new(origin, &exceeded.to_string(), ""));
         }
         builder.event(event, origin)?;
     }
@@ -237,12 +236,11 @@ impl Builder {
             (Value::Map(_), None) => match node.value {
                 Value::Scalar(key) => open.key = Some((key, node.origin)),
                 _ => {
-                    return Err(ConfigError {
-                        origin: node.origin.clone(),
-                        key: String::new(),
-                        problem: format!("expected a string as key, found {}", node.kind()),
-                        remedy: "use `name: value`".to_owned(),
-                    });
+                    return Err(ConfigError::new(
+                        node.origin.clone(),
+                        format!("expected a string as key, found {}", node.kind()),
+                        "use `name: value`",
+                    ));
                 }
             },
             (Value::Null | Value::Scalar(_), _) => {}
@@ -252,30 +250,29 @@ impl Builder {
 
     fn alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
         let Some(node) = self.anchors.get(&anchor) else {
-            return Err(self.error(origin, "recursive YAML alias", "replace the alias with a value"));
+            return Err(ConfigError::new(
+                origin,
+                "recursive YAML alias",
+                "replace the alias with a value",
+            ));
         };
         self.hang(node.clone())
     }
 
     fn refuse_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
         if tagged {
-            return Err(self.error(origin.clone(), "YAML tags are not supported", "remove the tag"));
+            return Err(ConfigError::new(
+                origin.clone(),
+                "YAML tags are not supported",
+                "remove the tag",
+            ));
         }
         Ok(())
     }
 
     fn syntax_error(&self, error: &ScanError, text: &str) -> ConfigError {
         let (problem, remedy) = super::yaml_errors::explain(error, text);
-        self.error(self.origin_of(*error.marker()), &problem, remedy)
-    }
-
-    fn error(&self, origin: Origin, problem: &str, remedy: &str) -> ConfigError {
-        ConfigError {
-            origin,
-            key: String::new(),
-            problem: problem.to_owned(),
-            remedy: remedy.to_owned(),
-        }
+        ConfigError::new(self.origin_of(*error.marker()), problem, remedy)
     }
 
     fn origin_of(&self, marker: Marker) -> Origin {

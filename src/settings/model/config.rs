@@ -18,8 +18,6 @@ use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use http::HeaderName;
-use std::collections::HashSet;
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use weir_auth::Consumer;

@@ -1,6 +1,5 @@
 //! TODO: the job of this module.
 
-use crate::schema::setting::key;
 use serde_json::{Value, json};
 use std::fmt;
 use std::net::SocketAddr;

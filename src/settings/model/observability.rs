@@ -1,7 +1,5 @@
 //! TODO: the job of this module.
 
-use crate::schema::values::Values::Text;
-use serde_json::json;
 use std::fmt;
 use std::path::PathBuf;
 

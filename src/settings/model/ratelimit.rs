@@ -1,7 +1,6 @@
 //! TODO: the job of this module.
 
 use crate::text::format::Redacted;
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use weir_rules::{Period, Rule};
 

@@ -1,6 +1,5 @@
 //! TODO: the job of this module.
 
-use crate::schema::setting::key;
 use crate::text::format::Redacted;
 use std::fmt;
 use std::net::SocketAddr;

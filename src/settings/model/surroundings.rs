@@ -1,11 +1,6 @@
 //! TODO: the job of this module.
 
-use std::fmt;
 use std::net::IpAddr;
-use std::path::PathBuf;
-use std::sync::Arc;
-use weir_auth::Consumer;
-use weir_rules::NodeId;
 
 /// What a node knows of where it runs, read by the shell; defaults follow from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

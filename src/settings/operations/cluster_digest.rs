@@ -1,6 +1,5 @@
 //! What nodes of one cluster have to agree on: the identity key, and a digest to compare.
 
-use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
 

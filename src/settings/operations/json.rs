@@ -1,6 +1,5 @@
 //! The configuration in force as JSON, in the shape of the file, without its secrets.
 
-use std::time::Duration;
 
 use serde_json::Value;
 
@@ -9,7 +8,7 @@ use crate::schema::forms::REDACTED;
 use crate::schema::setting::{Absent, Key, Settings};
 use crate::schema::values::Values;
 use crate::sections::root::ROOT;
-use crate::text::format::{text, without_nulls};
+use crate::text::format::without_nulls;
 
 impl Config {
     /// Every setting that has a value, defaults included, as a file would say it; secrets are replaced

@@ -6,6 +6,3 @@ pub(crate) mod rule_object;
 
 #[cfg(test)]
 mod tests;
-
-pub use json_schema::json_schema;
-pub use rule_object::{rule_object_schema, rule_of_object};

@@ -24,6 +24,13 @@ pub(crate) struct Found<T> {
     pub(crate) at: At,
 }
 
+impl<T> Found<Vec<Found<T>>> {
+    /// Drops the positions of a list and its items.
+    pub(crate) fn into_values(self) -> Vec<T> {
+        self.value.into_iter().map(|found| found.value).collect()
+    }
+}
+
 /// An element of a list that may be one value, or a section that says more.
 pub(crate) enum Element<'a, T> {
     Value(Found<T>),
@@ -100,12 +107,33 @@ impl<'a> Section<'a> {
         self.value(setting.key.name, |text| setting.parse(text))
     }
 
+    /// Like [`Self::find`], without the position.
+    pub(crate) fn optional<T>(&mut self, setting: &Setting<T>) -> Option<T> {
+        self.find(setting).map(|found| found.value)
+    }
+
+    /// Like [`Self::value`], without the position.
+    pub(crate) fn optional_value<T>(
+        &mut self,
+        key: &'a str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Option<T> {
+        self.value(key, read).map(|found| found.value)
+    }
+
+    /// Returns the items of the list `key`, or none if it is absent.
+    pub(crate) fn items<T>(
+        &mut self,
+        key: &'a str,
+        read: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Vec<Found<T>> {
+        self.values(key, read).map_or(Vec::new(), |list| list.value)
+    }
+
     /// The values of the list `setting`; none when it is absent.
     pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
         let found = self.values(setting.key.name, |text| setting.parse(text));
-        found.map_or_else(Vec::new, |list| {
-            list.value.into_iter().map(|found| found.value).collect()
-        })
+        found.map_or_else(Vec::new, Found::into_values)
     }
 
     /// The value of `key`, or `None` when it is absent or wrong (which is reported).
@@ -216,8 +244,8 @@ impl<'a> Section<'a> {
 
     /// Whether a section is written under `key`.
     pub(crate) fn is_section(&self, key: &str) -> bool {
-        let entry = self.entries.iter().find(|entry| &*entry.key == key);
-        entry.is_some_and(|entry| matches!(entry.node.value, Value::Map(_)))
+        self.peek(key)
+            .is_some_and(|node| matches!(node.value, Value::Map(_)))
     }
 
     /// The place of `key`, or where it would be.
@@ -239,6 +267,11 @@ impl<'a> Section<'a> {
         if !self.has(key) {
             self.report.wrong(&self.at.child(key), "missing", remedy);
         }
+    }
+
+    /// Reports an error at `key`.
+    pub(crate) fn reject(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.report.wrong(&self.at_of(key), problem, remedy);
     }
 
     /// Reports the keys that nobody asked for, each with the nearest key that exists.
@@ -265,12 +298,14 @@ impl<'a> Section<'a> {
 
     /// Reports the list `key` unless it is written and has an element.
     pub(crate) fn require_elements(&self, key: &'a str, remedy: &str) {
-        let Some(entry) = self.entries.iter().find(|entry| &*entry.key == key) else {
-            return self.require(key, remedy);
-        };
-        if entry.node.is_empty_list() {
-            self.report
-                .wrong(&entry.node.at(self.path(key)), "must not be empty", remedy);
+        self.require(key, remedy);
+        self.reject_empty_list(key, remedy);
+    }
+
+    /// Reports the list `key` if it is present but has no items.
+    pub(crate) fn reject_empty_list(&self, key: &str, remedy: &str) {
+        if self.peek(key).is_some_and(Node::is_empty_list) {
+            self.reject_empty(key, remedy);
         }
     }
 

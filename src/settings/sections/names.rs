@@ -1,14 +1,7 @@
 //! TODO: the job of this module.
 
-use super::consumers::api_keys::expiry_of_each;
-use super::consumers::auth::{auth, auth_to_json};
-use super::consumers::consumer;
-use super::server::listeners;
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{At, Report, did_you_mean};
-use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
-use crate::model::routes::route;
-use crate::model::upstreams::upstream;
 use crate::schema::section_reader::{Found, Section};
 use crate::text::scalars::plain_name;
 use std::collections::HashMap;

@@ -21,7 +21,6 @@ use super::replication::cluster::CLUSTER;
 use super::replication::sync::SYNC;
 use super::routes::policy_settings::TERMS;
 use super::routes::settings::{ROUTE, ROUTING};
-use super::rules::rule as rule_list;
 use super::rules::settings::RULE;
 use super::server::admin::ADMIN;
 use super::server::dns::DNS;
@@ -32,10 +31,9 @@ use super::server::proxy::PROXY;
 use super::server::reload::RELOAD;
 use super::upstreams::settings::UPSTREAM;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::schema::forms::{CONSUMER, FILE, Form, Hides, REDACTED};
-use crate::schema::setting::{Absent, Held, Key, References, Setting, Settings, key, section};
+use crate::schema::forms::{CONSUMER, FILE};
+use crate::schema::setting::{Settings, key, section};
 use crate::schema::values::Values::{Keys, List, ListOfKeys, Text};
-use crate::schema::values::{Values, share};
 
 /// The whole of a file.
 pub(crate) static ROOT: Settings = section(

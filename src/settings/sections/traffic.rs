@@ -1,6 +1,6 @@
 //! Rules, upstreams and routes, which refer to one another by name.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use http::{HeaderValue, StatusCode};
 
@@ -14,11 +14,9 @@ use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
 use crate::diagnostics::error::{Origin, Report};
 use crate::maxima;
 use crate::model::replication::BoundedConfig;
-use crate::model::routes::route;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
 use crate::model::server::DnsConfig;
 use crate::model::surroundings::Surroundings;
-use crate::model::upstreams::upstream;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::section_reader::{Found, Section};
 use weir_auth::Consumer;
@@ -160,14 +158,10 @@ pub(super) fn route(
             .into_iter()
             .filter(|key| respond.has(key))
         {
-            report.wrong(
-                &respond.at_of(key),
-                "cannot be combined with `quota`",
-                "remove it",
-            );
+            respond.reject(key, "cannot be combined with `quota`", "remove it");
         }
     }
-    let idle = section.find(&IDLE_TIMEOUT).map(|found| found.value);
+    let idle = section.optional(&IDLE_TIMEOUT);
     let llm = crate::model::routes::llm::LlmConfig::read(&mut section, &mut names.upstreams_wanted, report);
     let route = super::routes::reader::read(
         section,
@@ -202,9 +196,7 @@ pub(super) fn route(
 
 /// The listeners that a route is for, each once; none for a route of every listener.
 fn listeners_of(section: &mut Section<'_>, names: &mut Names) -> Vec<String> {
-    if section.has("listeners") {
-        section.require_elements("listeners", "add at least one listener name, or remove the key");
-    }
+    section.reject_empty_list("listeners", "add at least one listener name, or remove the key");
     let found = section.values("listeners", listeners::listener_name);
     let mut listeners = found.map_or(Vec::new(), |list| list.value);
     let mut seen = HashSet::new();

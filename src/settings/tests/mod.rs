@@ -20,13 +20,12 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 pub(super) use self::secrets::load_with_secret;
-use crate::model::config::Config;
-use crate::model::surroundings::Surroundings;
-use crate::model::routes::route::{PathMatch, RouteAction, PathChange, HostMatch};
-use crate::load::layer::Layer;
 use crate::diagnostics::error::Origin;
+use crate::load::layer::Layer;
+use crate::model::config::Config;
+use crate::model::routes::route::{HostMatch, PathChange, PathMatch, RouteAction};
+use crate::model::surroundings::Surroundings;
 use crate::operations::cluster_digest::has_other_identities;
-use super::*;
 use weir_rules::{CountBy, Period, RuleScope, SyncMode};
 
 const MINIMAL: &str = include_str!("../../../docs/examples/minimal.yaml");

@@ -3,13 +3,13 @@
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;
 
-use super::{with_base, errors, *};
-use crate::diagnostics::error::{Origin, ConfigErrors};
-use crate::model::surroundings::Surroundings;
-use crate::model::config::Config;
+use super::{errors, with_base};
+use crate::diagnostics::error::{ConfigErrors, Origin};
+use crate::document::Item;
 use crate::load::layer::Layer;
 use crate::load::secrets::SecretSources;
-use crate::document::Item;
+use crate::model::config::Config;
+use crate::model::surroundings::Surroundings;
 
 /// Loads `text`, where the variable `S` and the file `s` hold `secret`.
 pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {

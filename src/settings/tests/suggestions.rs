@@ -1,8 +1,8 @@
 //! Remedies for common mistakes, and the notations that other products use.
 
-use super::{errors, with_base, *};
-use crate::model::config::Config;
+use super::{errors, with_base};
 use crate::load::layer::Layer;
+use crate::model::config::Config;
 
 #[test]
 fn syntax_errors_show_the_line_and_a_remedy() {

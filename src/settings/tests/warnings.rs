@@ -1,9 +1,9 @@
 //! Warnings about valid but ineffective settings.
 
-use crate::model::surroundings::Surroundings;
 use super::{examples, *};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
+use crate::model::surroundings::Surroundings;
 
 fn warnings(text: &str) -> Vec<String> {
     let layer = Layer::from_yaml("w.yaml", text).unwrap();

@@ -2,14 +2,10 @@
 
 use humantime::format_duration;
 use serde_json::Value;
-use sha2::Digest as _;
 use std::fmt;
 use std::fmt::Write as _;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
-use weir_auth::Consumer;
-use weir_rules::{NodeId, Period};
+use weir_rules::Period;
 
 /// Stands for an optional secret where it would be printed.
 pub(crate) struct Redacted(pub(crate) bool);

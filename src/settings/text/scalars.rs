@@ -7,7 +7,6 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use regex::Regex;
-use sha2::Digest as _;
 use weir_rules::text::is_plain;
 
 /// Why a text is no value of the type, and what to do.

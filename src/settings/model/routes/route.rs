@@ -5,16 +5,10 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 
-use super::basic_auth::BasicAuth;
-use super::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
-use super::external_auth::ExternalAuth;
-use super::llm::{LlmConfig, model_pattern};
-use super::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
-use super::policies::{
-    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
-};
-use super::template::{Circumstances, Template};
-use super::user_agents::{AgentPattern, UserAgents};
+use super::changes::{HeaderChanges, QueryChanges, ResponseChanges};
+use super::pattern::{Pattern, Replacement};
+use super::policies::RouteTerms;
+use super::template::Template;
 use crate::request::path::EscapedSlashes;
 use weir_auth::AuthConfig;
 

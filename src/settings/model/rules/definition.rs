@@ -3,7 +3,7 @@
 //! To add a setting, add a field to [`RuleDefinition`], read it in `rules::read`, and write it in `text::add_newer_settings`. Tiers
 //! inherit it, and the digest, `/v1/config` and the validation of runtime changes follow.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 

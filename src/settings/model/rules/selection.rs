@@ -3,14 +3,14 @@
 //! [`select`] has the precedence of denylists, exemptions, tiers and `one_of`. The proxy calls it with compiled lists and a whole
 //! request. [`Config::select`] calls it for those who know only some facts.
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 
-use crate::sections::rules::reachability;
 use super::definition::RuleDefinition;
 use super::selector::Selector;
 use crate::Config;
 use weir_auth::Consumer;
-use weir_rules::{Who, family_name};
+use weir_rules::{CountBy, Missing, RuleScope, Who, family_name};
 
 /// The result of the lists of one rule for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,7 +197,7 @@ impl Config {
                 .into_iter()
                 .filter(|list| !list.is_empty());
             match RuleMatch::of(only, &*rule.exempt, deny, any) {
-                found if is_own(rule) || own.is_some_and(|own| reachability::sees_all_of(rule, own)) => found,
+                found if is_own(rule) || own.is_some_and(|own| sees_all_of(rule, own)) => found,
                 _ => RuleMatch::Unselected,
             }
         };
@@ -227,6 +227,21 @@ impl Config {
             rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| family_name(it))),
         }
     }
+}
+
+/// Returns whether only its selectors can keep `earlier` from a request of `later`.
+pub(crate) fn sees_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
+    let in_scope = match (&earlier.scope, &later.scope) {
+        (RuleScope::Everything, _) => true,
+        (RuleScope::Routes(all), RuleScope::Routes(some)) => {
+            let all: HashSet<&String> = all.iter().collect();
+            some.iter().all(|name| all.contains(name))
+        }
+        (earlier, later) => earlier == later,
+    };
+    let may_pass = (earlier.missing == Missing::Skip && earlier.count_by.may_be_missing())
+        || earlier.count_by.parts().contains(&CountBy::Upstream);
+    in_scope && !may_pass
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 
-use super::load_balancing::{Balance, HashBy, NoBalance};
+use super::load_balancing::Balance;
 use weir_auth::pem::PemSource;
 
 /// One upstream: a named set of servers that do the same.

@@ -31,12 +31,10 @@ pub(crate) fn auth(
     }
     let mut section = section.section("auth");
     let from = section.values("from", source);
-    if section.has("from") {
-        section.require_elements(
-            "from",
-            "add at least one credential location, such as `header:x-api-key`",
-        );
-    }
+    section.reject_empty_list(
+        "from",
+        "add at least one credential location, such as `header:x-api-key`",
+    );
     let each_kind = section.read(&EACH_KIND);
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", consumer_name);
@@ -73,13 +71,11 @@ pub(crate) fn auth(
 
 /// Reads consumers and groups. An empty list of those who may call would let nobody in, or everybody.
 fn callers(section: &mut Section<'_>, key: &'static str) -> Vec<Found<Who>> {
-    if section.has(key) {
-        section.require_elements(
-            key,
-            "add a consumer or group, such as `group:paid`, or remove the key",
-        );
-    }
-    section.values(key, caller).map_or(Vec::new(), |list| list.value)
+    section.reject_empty_list(
+        key,
+        "add a consumer or group, such as `group:paid`, or remove the key",
+    );
+    section.items(key, caller)
 }
 
 fn caller(text: &str) -> Result<Who, Wrong> {
@@ -97,7 +93,7 @@ fn token_terms(section: &mut Section<'_>, report: &Report) -> TokenTerms {
         issuer_claim: section.value_or("issuer_claim", consumer_name, otherwise.issuer_claim),
         times: times(&mut section, report),
         lifetime_max: section.read(&LIFETIME_MAX),
-        leeway: section.find(&LEEWAY).map(|found| found.value),
+        leeway: section.optional(&LEEWAY),
         claims: claims::read(&mut section),
     };
     section.finish();

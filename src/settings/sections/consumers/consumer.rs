@@ -1,14 +1,10 @@
 //! The keys `consumers`, `consumer_groups` and `auth`: whom requests can be from, and how they prove it.
 
-use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use super::api_keys::expiry_of_each;
-use super::auth::{auth, auth_to_json};
 use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
 use crate::diagnostics::error::Report;
-use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, Uses, cited, unique};
@@ -59,11 +55,9 @@ fn consumer(
 ) -> Option<Consumer> {
     section.require("name", "set a unique name");
     let name = section.value("name", consumer_name);
-    let mut text = |key| section.value(key, consumer_name).map(|found| found.value);
+    let mut text = |key| section.optional_value(key, consumer_name);
     let (id, custom_id) = (text("id"), text("custom_id"));
-    let groups = section
-        .values("groups", group_name)
-        .map_or(Vec::new(), |list| list.value);
+    let groups = section.items("groups", group_name);
     for group in &groups {
         if names.groups.contains_key(&group.value) {
             continue;
@@ -81,7 +75,7 @@ fn consumer(
     for username in basic.keys() {
         if username.is_empty() || username.contains(':') || username.len() > NAME_BYTES_MAX {
             let problem = format!("invalid username `{}`", shown(username));
-            report.wrong(&basic.at_of(username), problem, "use 1 to 128 bytes without `:`");
+            basic.reject(username, problem, "use 1 to 128 bytes without `:`");
         }
         let hash = basic.value(username, |text| credential(text, Some(username)));
         all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));

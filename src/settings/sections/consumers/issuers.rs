@@ -7,7 +7,7 @@ use super::claims::claim_value;
 use super::settings::ALGORITHMS;
 use super::values::listed;
 use crate::diagnostics::error::Report;
-use crate::schema::section_reader::Section;
+use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Uses, unique};
 use crate::sections::syntax::{path, pem};
 use crate::text::scalars::{Wrong, reject_placeholder, shown, word, wrong};
@@ -67,9 +67,7 @@ fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -
         fetch,
         claims,
         algorithm: algorithm.map(|found| found.value),
-        audiences: audiences.map_or(Vec::new(), |list| {
-            list.value.into_iter().map(|found| found.value).collect()
-        }),
+        audiences: audiences.map_or_else(Vec::new, Found::into_values),
     })
 }
 
@@ -79,12 +77,16 @@ fn key_source(
     issuer: Option<&str>,
     report: &Report,
 ) -> (Option<KeysUrl>, FetchOptions) {
-    let jwks = section.value("jwks", keys_url).map(|found| found.value);
+    let jwks = section.optional_value("jwks", keys_url);
     let discovery = section.value("discovery", |text| match word(text) {
         "on" => Ok(issuer.and_then(well_known)),
         _ => keys_url(text).map(Some),
     });
-    let fetch = FetchOptions::new(discovery.as_ref().and(issuer).map(str::to_owned), section.value("ca", pem).map(|found| found.value), section.value("bearer_token_file", path).map(|found| found.value),);
+    let fetch = FetchOptions::new(
+        discovery.as_ref().and(issuer).map(str::to_owned),
+        section.optional_value("ca", pem),
+        section.optional_value("bearer_token_file", path),
+    );
     let invalid = |problem, remedy| report.wrong(&section.at, problem, remedy);
     let url = match (jwks, discovery) {
         (Some(jwks), Some(_)) => {
@@ -103,7 +105,9 @@ fn key_source(
         }
         (jwks, discovery) => jwks.or(discovery.and_then(|found| found.value)),
     };
-    if (fetch.ca().is_some() || fetch.bearer_token_file().is_some()) && !url.as_ref().is_some_and(|url| url.tls) {
+    if (fetch.ca().is_some() || fetch.bearer_token_file().is_some())
+        && !url.as_ref().is_some_and(|url| url.tls)
+    {
         invalid(
             "`ca` and `bearer_token_file` require HTTPS",
             "use an `https` URL in `jwks` or `discovery`",

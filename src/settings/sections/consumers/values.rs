@@ -1,9 +1,7 @@
 //! TODO: the job of this module.
 
-use crate::load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
 use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
 use serde_json::Value;
-use std::collections::HashMap;
 use weir_auth::CredentialHash;
 
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.

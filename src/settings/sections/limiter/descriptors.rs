@@ -144,7 +144,7 @@ impl Reader<'_> {
     fn descriptor(&self, mut section: Section<'_>, path: &str) -> Option<DescriptorConfig> {
         section.require("key", "set the descriptor entry key, such as `remote_address`");
         let key = section.value("key", plain_text);
-        let value = section.value("value", plain_text).map(|found| found.value);
+        let value = section.optional_value("value", plain_text);
         let path = key.as_ref().map_or(path.to_owned(), |key| {
             let value = value
                 .as_ref()
@@ -163,7 +163,7 @@ impl Reader<'_> {
             // Reported at the value, which is what lacks the wildcard.
             let problem = "`share_threshold` requires a value with `*`";
             let remedy = "add a wildcard, or remove `share_threshold`";
-            self.report.wrong(&section.at_of("value"), problem, remedy);
+            section.reject("value", problem, remedy);
         }
         // What it says is about metrics of that service.
         section.expect_key("detailed_metric");
@@ -191,7 +191,7 @@ impl Reader<'_> {
         let at = section.at.clone();
         let windows = section.values("windows", window_limit);
         let mode = section.value("mode", sync_mode);
-        let name = section.value("name", plain_text).map(|found| found.value);
+        let name = section.optional_value("name", plain_text);
         let rate_limit = section.has("rate_limit").then(|| section.section("rate_limit"));
         section.expect_key("rate_limit");
         let written = section.has("windows");
@@ -231,7 +231,7 @@ impl Reader<'_> {
         let unlimited = section.find(&keys::UNLIMITED);
         let unit = section.value("unit", unit);
         let requests = section.find(&keys::REQUESTS_PER_UNIT);
-        let own_name = section.value("name", plain_text).map(|found| found.value);
+        let own_name = section.optional_value("name", plain_text);
         let name = own_name.or(name);
         *replaces = self.replaces(&mut section, name.as_deref());
         if unlimited.is_some_and(|found| found.value) {

@@ -10,7 +10,6 @@ use crate::schema::forms::WHO;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
-use crate::sections::rules::rule;
 use crate::sections::rules::selectors::Everywhere;
 use crate::sections::syntax::{overflow, rule_text};
 use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
@@ -88,7 +87,6 @@ pub(crate) static LIMITS: Settings = section(
                 "[Persist counters](limits.md#persist-quotas-with-snapshots) with windows of an hour or \
                  more across full cluster restarts.",
             )
-            .or_else("none")
             .value(|config| json!(config.limits.snapshot.as_ref().map(SnapshotConfig::to_json)))
             .until_restart(),
         IPV4_PREFIX.key,
@@ -96,11 +94,9 @@ pub(crate) static LIMITS: Settings = section(
         NAME_BYTES.key,
         key("exempt", List(&Text(&WHO)))
             .means("Clients [exempt](limits.md#exemptions) from all rules.")
-            .or_else("none")
             .value(|config| crate::sections::rules::json::listed(&config.limits.exempt)),
         key("deny", List(&Text(&WHO)))
             .means("Clients rejected with 403 on all routes.")
-            .or_else("none")
             .value(|config| crate::sections::rules::json::listed(&config.limits.deny)),
     ],
 );

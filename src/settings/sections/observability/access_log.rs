@@ -1,7 +1,5 @@
 //! The section `access_log`: what is written of each request, and where.
 
-use std::fmt;
-use std::path::PathBuf;
 
 use serde_json::json;
 

@@ -32,7 +32,7 @@ pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE.
 pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
     let mut section = root.section("tracing");
     let config = TracingConfig {
-        endpoint: section.find(&ENDPOINT).map(|found| found.value),
+        endpoint: section.optional(&ENDPOINT),
         sample_permille: section.read(&SAMPLE),
     };
     section.finish();

@@ -1,6 +1,5 @@
 //! The section `cluster`: membership and the gossip transport.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;

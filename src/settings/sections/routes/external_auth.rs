@@ -1,7 +1,5 @@
 //! The key `external_auth`: an HTTP service that decides whether a request may pass.
 
-use std::fmt;
-use std::time::Duration;
 
 use http::Method;
 use http::uri::PathAndQuery;
@@ -10,7 +8,6 @@ use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
 use super::values::{changed_header, method};
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::schema::section_reader::{Found, Section};
-use crate::text::format::text;
 use crate::text::scalars::{Wrong, plain_name, wrong};
 
 /// The placeholders of [`ExternalAuth::sign_in`].
@@ -36,7 +33,7 @@ impl ExternalAuth {
                 .flat_map(|list| list.value)
                 .map(|found| found.value)
                 .collect(),
-            sign_in: section.value("sign_in", sign_in).map(|found| found.value),
+            sign_in: section.optional_value("sign_in", sign_in),
             upstream: upstream?.value,
         })
     }

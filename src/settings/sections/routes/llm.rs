@@ -40,7 +40,7 @@ impl LlmConfig {
         let mut models = BTreeMap::new();
         for pattern in patterns {
             if let Err(Wrong { problem, remedy }) = model_pattern(pattern) {
-                report.wrong(&listed.at_of(pattern), problem, remedy);
+                listed.reject(pattern, problem, remedy);
             }
             let upstream = listed.value(pattern, plain_name);
             models.extend(

@@ -53,7 +53,7 @@ impl Config {
         if mode == SyncMode::Bounded
             && let Some(tier) = following().find(|rule| rule.shares_counters)
         {
-            let (name, objection) = (&tier.name, super::overrides::SHARED_IN_BOUNDED);
+            let (name, objection) = (&tier.name, SHARED_IN_BOUNDED);
             return Some(format!(
                 "rule `{name}`: {objection}; set `mode: gossip` on the rule"
             ));
@@ -74,3 +74,7 @@ impl Config {
         })
     }
 }
+
+/// Why bounded mode cannot honor `counters: shared`.
+pub(crate) const SHARED_IN_BOUNDED: &str =
+    "bounded mode allocates tokens by one limit per counter, so tiers cannot share counters";

@@ -22,11 +22,7 @@ pub(crate) fn read(section: &mut Section<'_>, report: &Report) -> By {
         Some(joined) => {
             section.expect_key("by");
             let remedy = format!("join the parts with `+`: `by: {}`", shown(&joined));
-            report.wrong(
-                &section.at_of("by"),
-                "expected a single value, found a list",
-                remedy,
-            );
+            section.reject("by", "expected a single value, found a list", remedy);
             count_by(&joined).unwrap_or(CountBy::Ip)
         }
         None => section.value_or("by", count_by, CountBy::Ip),

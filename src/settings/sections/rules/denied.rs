@@ -4,7 +4,6 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde_json::{Value, json};
 
-use crate::diagnostics::error::Report;
 use crate::schema::section_reader::Section;
 use crate::sections::routes::values::{changed_header, header_value};
 use crate::text::scalars::{Wrong, integer, wrong};
@@ -14,14 +13,14 @@ use weir_rules::DeniedAnswer;
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Reads the answer of a rule that denies; Kong's where it says nothing.
-pub(crate) fn read(section: &mut Section<'_>, report: &Report) -> DeniedAnswer {
+pub(crate) fn read(section: &mut Section<'_>) -> DeniedAnswer {
     let mut section = section.section("denied");
     let standard = DeniedAnswer::default();
     let answer = DeniedAnswer {
         status: section.value_or("status", status, standard.status),
         message: section.value_or("message", message, standard.message),
-        content_type: section.value("content_type", media_type).map(|found| found.value),
-        headers: headers(section.section("headers"), report),
+        content_type: section.optional_value("content_type", media_type),
+        headers: headers(section.section("headers")),
     };
     section.finish();
     answer
@@ -60,23 +59,23 @@ fn media_type(text: &str) -> Result<HeaderValue, Wrong> {
     }
 }
 
-fn headers(mut section: Section<'_>, report: &Report) -> Vec<(HeaderName, HeaderValue)> {
+fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for key in section.keys() {
         let value = section.value(key, header_value);
         match changed_header(key) {
             Ok(name) if name == CONTENT_TYPE => {
-                report.wrong(
-                    &section.at_of(key),
+                section.reject(
+                    key,
                     "`Content-Type` cannot be set in `headers`",
                     "use `content_type`",
                 );
             }
             Ok(name) if headers.iter().any(|(known, _)| *known == name) => {
-                report.wrong(&section.at_of(key), "duplicate key", "remove one of them");
+                section.reject(key, "duplicate key", "remove one of them");
             }
             Ok(name) => headers.extend(value.map(|found| (name, found.value))),
-            Err(Wrong { problem, remedy }) => report.wrong(&section.at_of(key), problem, remedy),
+            Err(Wrong { problem, remedy }) => section.reject(key, problem, remedy),
         }
     }
     section.finish();

@@ -36,14 +36,12 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Repor
     }
     let mut section = section.section("hits");
     let all = section.value("all", hits);
-    let by_method = by_method(section.section("by_method"), hits, report);
+    let by_method = by_method(section.section("by_method"), hits);
     let by_route = by_route(section.section("by_route"), hits);
-    if section.has("statuses") {
-        section.require_elements(
-            "statuses",
-            "add at least one status, or remove the key to count all responses",
-        );
-    }
+    section.reject_empty_list(
+        "statuses",
+        "add at least one status, or remove the key to count all responses",
+    );
     let statuses = section.values("statuses", rule_text);
     let mut sources = RequestHits {
         by_method: by_method
@@ -53,14 +51,11 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Repor
         request_header: header(&mut section, "request_header"),
         response_header: header(&mut section, "response_header"),
         hides_response_header: section.read(&keys::HIDE_RESPONSE_HEADER),
-        statuses: statuses.map_or_else(Vec::new, |found| {
-            found.value.into_iter().map(|one| one.value).collect()
-        }),
+        statuses: statuses.map_or_else(Vec::new, Found::into_values),
     };
     if sources.hides_response_header && sources.response_header.is_none() {
-        let at = section.at_of("hide_response_header");
-        report.wrong(
-            &at,
+        section.reject(
+            "hide_response_header",
             "requires `response_header`",
             "set `response_header`, or remove this key",
         );
@@ -173,14 +168,13 @@ impl WrittenHits {
 fn by_method(
     mut section: Section<'_>,
     hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
-    report: &Report,
 ) -> Vec<(Method, Found<Hits>)> {
     let mut methods = Vec::new();
     for key in section.keys() {
         let found = section.value(key, hits);
         match method(key) {
             Ok(method) => methods.extend(found.map(|found| (method, found))),
-            Err(Wrong { problem, remedy }) => report.wrong(&section.at_of(key), problem, remedy),
+            Err(Wrong { problem, remedy }) => section.reject(key, problem, remedy),
         }
     }
     section.finish();
@@ -201,7 +195,7 @@ fn by_route(
 }
 
 fn header(section: &mut Section<'_>, key: &'static str) -> Option<HeaderName> {
-    section.value(key, matched_header).map(|found| found.value)
+    section.optional_value(key, matched_header)
 }
 
 /// As a file would say it: a number where that is all.

@@ -39,7 +39,7 @@ fn bucket(section: &mut Section<'_>, counts_money: bool, report: &Report) -> Opt
     let burst = section.value("burst", in_unit(counts_money, &integer(1..=keys::BURST_MAX)));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
-        report.wrong(&section.at_of("burst"), "requires `rate`", remedy);
+        section.reject("burst", "requires `rate`", remedy);
     }
     let rate = rate.filter(|_| burst.is_some() || !section.has("burst"))?;
     let (size, at) = burst.map_or((rate.value.limit.hits(), rate.at.clone()), |burst| {

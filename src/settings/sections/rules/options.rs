@@ -4,7 +4,6 @@
 use serde_json::{Map, Value, json};
 
 use super::{denied, hits, settings as keys};
-use crate::diagnostics::error::Report;
 use crate::diagnostics::suggestions;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::replication::bounded::without_share;
@@ -13,27 +12,20 @@ use crate::text::scalars::Wrong;
 use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 /// Reads the options of a rule that is decided by `mode`.
-pub(crate) fn read(
-    section: &mut Section<'_>,
-    mode: SyncMode,
-    hits: RequestHits,
-    report: &Report,
-) -> RuleOptions {
+pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits) -> RuleOptions {
     let options = RuleOptions {
         algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
         hits,
         shadow: section.read(&keys::SHADOW),
-        denied: denied::read(section, report).into(),
-        headers: section.value("headers", rule_text).map(|found| found.value),
+        denied: denied::read(section).into(),
+        headers: section.optional_value("headers", rule_text),
         fails: FailPolicy {
-            overflow: section.value("overflow", overflow).map(|found| found.value),
-            without_share: section
-                .value("when_without_share", without_share)
-                .map(|found| found.value),
+            overflow: section.optional_value("overflow", overflow),
+            without_share: section.optional_value("when_without_share", without_share),
         },
     };
     if let Some((key, objection)) = options.objection_to(mode) {
-        report.wrong(&section.at_of(key), objection, "set `mode: gossip` on the rule");
+        section.reject(key, objection, "set `mode: gossip` on the rule");
     }
     options
 }
@@ -50,27 +42,18 @@ pub(crate) fn check_limits(
     section: &Section<'_>,
     (options, hits): (&RuleOptions, Hits),
     limits: &[Found<WindowLimit>],
-    report: &Report,
 ) {
     // Overrides can have limits that the rule lacks.
     if limits.is_empty() || section.has("overrides") {
         return;
     }
     if options.algorithm == Algorithm::Sliding && limits.iter().all(|found| !found.value.is_window()) {
-        report.wrong(
-            &section.at_of("algorithm"),
-            "applies only to `windows`",
-            "remove this key",
-        );
+        section.reject("algorithm", "applies only to `windows`", "remove this key");
     }
     let has_costs = options.hits != RequestHits::default() || hits != Hits::ONE;
     if has_costs && limits.iter().all(|found| found.value.cost_max().is_none()) {
         let problem = "a request takes one `concurrent` slot whatever its cost";
-        report.wrong(
-            &section.at_of("hits"),
-            problem,
-            "remove this key, or add `windows` or `rate`",
-        );
+        section.reject("hits", problem, "remove this key, or add `windows` or `rate`");
     }
 }
 

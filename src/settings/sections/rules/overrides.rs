@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use super::bounded_mode::SHARED_IN_BOUNDED;
 use super::hits::WrittenHits;
 use super::positions::{Places, Written};
 use super::{limit_kinds, selectors, windows};
@@ -13,10 +14,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, unique_name};
 use crate::text::scalars::{Wrong, shown, wrong};
 use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
-
-/// Why bounded mode cannot honor `counters: shared`.
-pub(crate) const SHARED_IN_BOUNDED: &str =
-    "bounded mode allocates tokens by one limit per counter, so tiers cannot share counters";
 
 /// What takes the place of a rule for some.
 pub(crate) struct Override {
@@ -79,11 +76,7 @@ pub(crate) fn read(
         let (only, selectors) = selectors::list(&mut section, "for", report);
         let shares_counters = section.value_or("counters", counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
-            report.wrong(
-                &section.at_of("counters"),
-                SHARED_IN_BOUNDED,
-                "set `mode: gossip` on the rule",
-            );
+            section.reject("counters", SHARED_IN_BOUNDED, "set `mode: gossip` on the rule");
         }
         names.want_all(only.iter());
         let windows = windows::read(

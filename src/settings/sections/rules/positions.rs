@@ -2,9 +2,6 @@
 
 use crate::diagnostics::error::At;
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
-use crate::model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
-use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Section;
 
 /// A rule, and where it was written.

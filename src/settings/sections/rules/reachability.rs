@@ -1,6 +1,6 @@
 //! Rules that could never apply, which nobody writes on purpose.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use super::positions::Written;
 use super::selectors::Everywhere;
@@ -8,6 +8,7 @@ use crate::diagnostics::error::{At, Report, did_you_mean};
 use crate::model::extensions::Extensions;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
+use crate::model::rules::selection::sees_all_of;
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Found;
 use weir_auth::Source;
@@ -192,19 +193,4 @@ fn takes_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
         list.is_empty() || later.any(|some| !some.is_empty() && some.iter().all(is_listed))
     };
     sees_all_of(earlier, later) && [&earlier.only, &earlier.within].into_iter().all(takes_all)
-}
-
-/// Returns whether only its selectors can keep `earlier` from a request of `later`.
-pub(crate) fn sees_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
-    let in_scope = match (&earlier.scope, &later.scope) {
-        (RuleScope::Everything, _) => true,
-        (RuleScope::Routes(all), RuleScope::Routes(some)) => {
-            let all: HashSet<&String> = all.iter().collect();
-            some.iter().all(|name| all.contains(name))
-        }
-        (earlier, later) => earlier == later,
-    };
-    let may_pass = (earlier.missing == Missing::Skip && earlier.count_by.may_be_missing())
-        || earlier.count_by.parts().contains(&CountBy::Upstream);
-    in_scope && !may_pass
 }

@@ -3,18 +3,10 @@
 //! One file for each thing that a rule says, with its keys. A setting that a rule does not need stands in [`Rule::new`]
 //! with its default.
 
-use super::json::{all_to_json, digest_texts, listed};
-use super::overrides::SHARED_IN_BOUNDED;
 use super::positions::{Places, Written};
-use super::reachability::check_reach;
-use super::selectors::{Everywhere, everywhere};
-use super::windows::check_windows;
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
-use crate::model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
-use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Section;
 use crate::sections::names::{Names, unique_name};
 use crate::sections::syntax::{rule_text, sync_mode};
@@ -33,19 +25,18 @@ pub(crate) fn read(
     let scope = super::scope::read(&mut section, names, report);
     let whom = super::selectors::read(&mut section, names, report);
 
-    let mode = section.value("mode", sync_mode).map(|found| found.value);
+    let mode = section.optional_value("mode", sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
     let counts_money = super::token_costs::counts_money(&section);
     let windows = super::windows::read(&mut section, modes, counts_money, report);
     let hits = super::hits::read(&mut section, counts_money, report);
     let (reports, report_period) = section.value_or("report", reported, (false, None));
     hits.check(windows.as_deref().unwrap_or_default(), report);
-    let options = super::options::read(&mut section, modes.0, hits.sources.clone(), report);
+    let options = super::options::read(&mut section, modes.0, hits.sources.clone());
     super::options::check_limits(
         &section,
         (&options, hits.all),
         windows.as_deref().unwrap_or_default(),
-        report,
     );
 
     let overrides = super::overrides::read(&mut section, names, (modes, &hits), report);

@@ -15,9 +15,7 @@ pub(crate) fn read(section: &mut Section<'_>, names: &mut Names, report: &Report
         let problem = "`route` and `upstream` are mutually exclusive";
         report.wrong(&upstream.at, problem, "remove one of them");
     }
-    if section.has("route") {
-        section.require_elements("route", "add a route name, or remove the key");
-    }
+    section.reject_empty_list("route", "add a route name, or remove the key");
     let routes = routes.map(|list| list.value);
     names.routes_wanted.extend(routes.iter().flatten().cloned());
     names.upstreams_wanted.extend(upstream.clone());

@@ -51,11 +51,7 @@ pub(crate) fn everywhere(section: &mut Section<'_>, report: &Report) -> Everywhe
         let (named, selectors) = list(section, key, report);
         if let Some(selector) = selectors.first() {
             let problem = format!("`{}` is valid only in a rule", shown(&selector.to_string()));
-            report.wrong(
-                &section.at_of(key),
-                problem,
-                format!("move it to the `{key}` of each rule"),
-            );
+            section.reject(key, problem, format!("move it to the `{key}` of each rule"));
         }
         named
     });
@@ -69,11 +65,9 @@ pub(crate) fn list(
     key: &'static str,
     report: &Report,
 ) -> (Vec<Found<Who>>, Vec<Selector>) {
-    if section.has(key) {
-        section.require_elements(key, "add at least one entry, or remove the key");
-    }
+    section.reject_empty_list(key, "add at least one entry, or remove the key");
     let (mut named, mut selectors) = (Vec::new(), Vec::new());
-    for Found { value, at } in section.values(key, entry).map_or(Vec::new(), |list| list.value) {
+    for Found { value, at } in section.items(key, entry) {
         match value {
             Selector::Who(value) => named.push(Found { value, at }),
             selector => selectors.push(selector),

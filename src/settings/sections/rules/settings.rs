@@ -37,8 +37,7 @@ pub(crate) const BURST_MAX: u64 = 2 * COST_MAX;
 pub(crate) const CONCURRENT_MAX: u64 = 100_000_000;
 
 const RATE: Key = key("rate", Text(&WINDOW))
-    .means("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.")
-    .or_else("none");
+    .means("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.");
 
 const BURST_SIZE: Values = Either(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
 
@@ -47,8 +46,7 @@ const BURST: Key = key("burst", BURST_SIZE)
     .or_else("the number in `rate`");
 
 const CONCURRENT: Key = key("concurrent", Integer(1, CONCURRENT_MAX))
-    .means("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.")
-    .or_else("none");
+    .means("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.");
 
 pub(crate) static QUEUE_WAIT: Setting<Duration> = key("wait", Values::Duration("100ms", "5m"))
     .means("Longest time in the queue.")
@@ -159,11 +157,9 @@ pub(crate) static RULE: Settings = section(
             .means("Restrict to these clients.")
             .or_else("all"),
         key("exempt", List(&Text(&WHO)))
-            .means("Clients exempt from this rule.")
-            .or_else("none"),
+            .means("Clients exempt from this rule."),
         key("deny", List(&Text(&WHO)))
-            .means("Clients rejected with 403 where the rule applies.")
-            .or_else("none"),
+            .means("Clients rejected with 403 where the rule applies."),
         key("one_of", Text(&REFERENCE)).means("Rule group: only its first matching rule applies."),
         key("overrides", ListOfKeys(&OVERRIDE))
             .means("[Tiers](customers.md#plans). The first match replaces the rule's limits."),

@@ -1,6 +1,5 @@
 //! The section `admin`: the listener of the admin API.
 
-use std::fmt;
 use std::net::SocketAddr;
 
 use serde_json::json;

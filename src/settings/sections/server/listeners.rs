@@ -1,9 +1,7 @@
 //! The setting `listen`: where clients connect, with TLS and the PROXY protocol.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
 use crate::model::listeners::{
@@ -268,9 +266,7 @@ pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig>
     Some(CertificateConfig {
         cert: cert?.value,
         key: key?.value,
-        hosts: hosts.map_or(Vec::new(), |list| {
-            list.value.into_iter().map(|found| found.value).collect()
-        }),
+        hosts: hosts.map_or_else(Vec::new, Found::into_values),
     })
 }
 

@@ -23,7 +23,7 @@ pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
 /// Reads it, or takes it from the surroundings.
 pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: &Report) -> Option<NodeId> {
     if root.has("node_id") {
-        return root.find(&NODE_ID).map(|found| found.value);
+        return root.optional(&NODE_ID);
     }
     root.expect_key("node_id");
     let pod = surroundings.pod_name.as_deref();

@@ -268,7 +268,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings) -> (Prox
         tunnel_timeout: section.read(&TUNNEL_TIMEOUT),
         connections_max: section.read(&CONNECTIONS_MAX),
         connections_per_client_max: section.read(&CONNECTIONS_PER_CLIENT_MAX),
-        memory_bytes_max: section.find(&MEMORY_BYTES_MAX).map(|found| found.value),
+        memory_bytes_max: section.optional(&MEMORY_BYTES_MAX),
         client_ip_header: list.unwrap_or_default(),
         drain_delay: section.read(&DRAIN_DELAY),
         drain_timeout: section.read(&DRAIN_TIMEOUT),

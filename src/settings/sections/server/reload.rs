@@ -1,6 +1,5 @@
 //! The section `reload`: when a node reads its configuration anew without being told to.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::model::server::ReloadConfig;

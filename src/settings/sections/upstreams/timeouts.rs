@@ -25,9 +25,9 @@ pub(crate) struct Timeout {
 
 impl UpstreamTimeouts {
     pub(crate) fn read(section: &mut Section<'_>) -> Self {
-        let total = section.find(&keys::TOTAL_TIMEOUT).map(|found| found.value);
+        let total = section.optional(&keys::TOTAL_TIMEOUT);
         let mut read = |setting: &Setting<Duration>| {
-            let written = section.find(setting).map(|found| found.value);
+            let written = section.optional(setting);
             Timeout {
                 value: written.unwrap_or_else(|| setting.default().max(total.unwrap_or_default())),
                 is_default: written.is_none(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::settings as keys;
 use super::timeouts::UpstreamTimeouts;
 use super::values::{
-    RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range, values_of,
+    RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range,
 };
 use crate::diagnostics::error::Report;
 use crate::model::surroundings::Surroundings;
@@ -59,9 +59,7 @@ pub(crate) fn upstream(
         idle_timeout: timeouts.idle.value,
         total_timeout: timeouts.total,
         idle_connections: section.read(&keys::IDLE_CONNECTIONS),
-        idle_connection_timeout: section
-            .find(&keys::IDLE_CONNECTION_TIMEOUT)
-            .map(|found| found.value),
+        idle_connection_timeout: section.optional(&keys::IDLE_CONNECTION_TIMEOUT),
         connections_max: section.read(&keys::CONNECTIONS_MAX),
         pending_max: section.read(&keys::PENDING_MAX),
         pending_timeout: section.read(&keys::PENDING_TIMEOUT),
@@ -96,7 +94,7 @@ fn weighted_target(
 fn retries(section: &mut Section<'_>) -> RetryConfig {
     let mut section = section.section("retries");
     let on = section.values("on", retry_cause);
-    let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], values_of);
+    let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], Found::into_values);
     let status = |cause: &RetryCause| match cause {
         RetryCause::Reset => None,
         RetryCause::Status(status) => Some(*status),
@@ -118,7 +116,7 @@ fn ejection(section: &mut Section<'_>) -> EjectionConfig {
     let statuses = section.values("statuses", failure_status);
     let ejection = EjectionConfig {
         failures: section.read(&keys::EJECTION_FAILURES),
-        statuses: statuses.map_or_else(gateway_errors, values_of),
+        statuses: statuses.map_or_else(gateway_errors, Found::into_values),
         base_time: section.read(&keys::EJECTION_TIME),
         max_time: section.read(&keys::EJECTION_TIME_MAX),
         share_max_permille: section.read(&keys::EJECTION_SHARE_MAX),
@@ -138,7 +136,7 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
     let statuses = section.values("statuses", status_range);
     let health = HealthConfig {
         path: String::new(),
-        host: section.value("host", server_name).map(|found| found.value),
+        host: section.optional_value("host", server_name),
         statuses: statuses.map_or_else(
             || {
                 vec![StatusRange {
@@ -146,7 +144,7 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
                     last: 299,
                 }]
             },
-            values_of,
+            Found::into_values,
         ),
         interval: section.read(&keys::HEALTH_INTERVAL),
         timeout: section.read(&keys::HEALTH_TIMEOUT),
@@ -178,8 +176,8 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> Upstre
         }
     }
     let tls = UpstreamTls {
-        ca_file: section.value("ca_file", pem).map(|found| found.value),
-        server_name: section.value("server_name", server_name).map(|found| found.value),
+        ca_file: section.optional_value("ca_file", pem),
+        server_name: section.optional_value("server_name", server_name),
         certificate: certificate.map(|found| found.value),
         key: key.map(|found| found.value),
         insecure_accept_any_certificate: section.read(&keys::ACCEPT_ANY_CERTIFICATE),

@@ -5,7 +5,6 @@ use http::StatusCode;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::load_balancing::{Balance, NoBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use crate::schema::section_reader::Found;
 use crate::text::scalars::{Wrong, shown, wrong};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
@@ -99,8 +98,4 @@ pub(crate) fn gateway_errors() -> Vec<StatusCode> {
         StatusCode::SERVICE_UNAVAILABLE,
         StatusCode::GATEWAY_TIMEOUT,
     ]
-}
-
-pub(crate) fn values_of<T>(list: Found<Vec<Found<T>>>) -> Vec<T> {
-    list.value.into_iter().map(|found| found.value).collect()
 }

@@ -63,7 +63,7 @@ impl Reader<'_> {
         if section.has("redirect") || section.has("respond") {
             for key in OF_FORWARDING.iter().filter(|key| section.has(key)) {
                 let problem = "only valid on routes that forward to an upstream";
-                self.report.wrong(&section.at_of(key), problem, "remove it");
+                section.reject(key, problem, "remove it");
             }
         }
         if section.has("redirect") {
@@ -146,8 +146,8 @@ impl Reader<'_> {
                 .unwrap_or_default(),
             own_headers: HeaderChanges::default(),
             query: query.or_else(|| all.request_query.clone()).unwrap_or_default(),
-            response_timeout: section.find(&keys::RESPONSE_TIMEOUT).map(|found| found.value),
-            total_timeout: section.find(&keys::TOTAL_TIMEOUT).map(|found| found.value),
+            response_timeout: section.optional(&keys::RESPONSE_TIMEOUT),
+            total_timeout: section.optional(&keys::TOTAL_TIMEOUT),
             mirrors: Vec::new(),
         }
     }
@@ -184,16 +184,12 @@ impl Reader<'_> {
                 }
                 Replacement::try_new(text, &regex.value).or_else(|error| wrong(error.to_string(), ""))
             };
-            return section.value("replacement", read).map(|found| found.value);
+            return section.optional_value("replacement", read);
         }
         section.expect_key("replacement");
         if section.has("replacement") && !section.has("regex") {
             let problem = "`replacement` requires `regex`";
-            self.report.wrong(
-                &section.at_of("replacement"),
-                problem,
-                "set `regex`, or use `path`",
-            );
+            section.reject("replacement", problem, "set `regex`, or use `path`");
         }
         None
     }
@@ -221,9 +217,9 @@ impl Reader<'_> {
         let mut section = section.section("redirect");
         let redirect = Redirect {
             status: section.value_or("status", redirect_status, StatusCode::FOUND),
-            scheme: section.value("scheme", scheme).map(|found| found.value),
-            host: section.value("host", redirect_host).map(|found| found.value),
-            port: section.find(&keys::REDIRECT_PORT).map(|found| found.value),
+            scheme: section.optional_value("scheme", scheme),
+            host: section.optional_value("host", redirect_host),
+            port: section.optional(&keys::REDIRECT_PORT),
             path: self.path_change(&mut section, matches),
         };
         if !section.keys().iter().any(|key| *key != "status") {

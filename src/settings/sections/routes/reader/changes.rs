@@ -59,9 +59,7 @@ impl Reader<'_> {
         name: fn(&str) -> Result<N, Wrong>,
         value: fn(&str) -> Result<V, Wrong>,
     ) -> Changes<N, V> {
-        let remove = section
-            .values("remove", name)
-            .map_or(Vec::new(), |list| list.value);
+        let remove = section.items("remove", name);
         let mut named = |key| self.named(section, key, name, value);
         let [replace, default, set, add] = ["replace", "default", "set", "add"].map(&mut named);
         let rename = self.named(section, "rename", name, name);

@@ -14,27 +14,15 @@ use super::values::{
     pattern, scheme, value_pattern,
 };
 use crate::diagnostics::error::{At, Report};
-use crate::model::routes::basic_auth::BasicAuth;
-use crate::model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
-use crate::model::routes::external_auth::ExternalAuth;
-use crate::model::routes::llm::{LlmConfig, model_pattern};
-use crate::model::routes::pattern::{PatternError, literal_prefix, plain_beginning};
-use crate::model::routes::policies::{
-    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
-};
+use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
+use crate::model::routes::llm::LlmConfig;
+use crate::model::routes::policies::RouteTerms;
 use crate::model::routes::route::{
     Forward, HeaderMatch, PathMatch, QueryMatch, RouteAction, RouteConfig, RouteMatch, RoutingConfig,
     UpstreamHost, ValueMatch,
 };
-use crate::model::routes::template::Circumstances;
-use crate::model::routes::user_agents::{AgentPattern, UserAgents};
-use crate::operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 use crate::schema::section_reader::{Found, Section};
-use crate::sections::consumers::consumer;
 use crate::sections::names::Names;
-use crate::sections::routes::conflicts::report_ambiguous;
-use crate::sections::routes::passthrough::check_passthrough;
-use crate::sections::routes::values::refused_header;
 use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
 use crate::tree::{Node, Value};
 use weir_auth::AuthConfig;
@@ -206,7 +194,7 @@ impl Reader<'_> {
                 .into_iter()
                 .map(|(name, value)| QueryMatch { name, value })
                 .collect(),
-            scheme: section.value("scheme", scheme).map(|found| found.value),
+            scheme: section.optional_value("scheme", scheme),
             priority: section.read(&keys::PRIORITY),
         }
     }
@@ -290,8 +278,7 @@ impl Reader<'_> {
         let mut written = keys.iter().filter(|key| section.has(key));
         if let (Some(first), Some(second)) = (written.next(), written.next()) {
             let problem = format!("{whole} cannot have both `{first}` and `{second}`");
-            self.report
-                .wrong(&section.at_of(second), problem, "remove one of them");
+            section.reject(second, problem, "remove one of them");
         }
     }
 }

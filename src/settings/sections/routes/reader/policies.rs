@@ -82,9 +82,11 @@ impl Reader<'_> {
 
     fn cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
         let origins = self.origins(section);
-        let methods = section.values("methods", method).map(values);
-        let headers = section.values("headers", header_name).map(values);
-        let exposed = section.values("exposed_headers", header_name).map(values);
+        let methods = section.values("methods", method).map(Found::into_values);
+        let headers = section.values("headers", header_name).map(Found::into_values);
+        let exposed = section
+            .values("exposed_headers", header_name)
+            .map(Found::into_values);
         let credentials = section.find(&keys::CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
             && origins == Origins::Any
@@ -99,7 +101,7 @@ impl Reader<'_> {
             headers,
             exposed_headers: exposed.unwrap_or_default(),
             credentials: credentials.is_some_and(|found| found.value),
-            max_age: section.find(&keys::MAX_AGE).map(|found| found.value),
+            max_age: section.optional(&keys::MAX_AGE),
             private_network: section.read(&keys::PRIVATE_NETWORK),
             preflight_continue: section.read(&keys::PREFLIGHT_CONTINUE),
         })
@@ -153,8 +155,14 @@ impl Reader<'_> {
                 "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`",
             );
         }
-        let allow = section.values("allow", network).map(values).unwrap_or_default();
-        let deny = section.values("deny", network).map(values).unwrap_or_default();
+        let allow = section
+            .values("allow", network)
+            .map(Found::into_values)
+            .unwrap_or_default();
+        let deny = section
+            .values("deny", network)
+            .map(Found::into_values)
+            .unwrap_or_default();
         if !section.has("allow") && !section.has("deny") {
             let remedy = "add CIDR ranges to `allow` or `deny`";
             self.report
@@ -174,10 +182,13 @@ impl Reader<'_> {
             "" => wrong("an empty pattern would allow every user agent", "remove it"),
             text => agent_pattern(text),
         };
-        let allow = section.values("allow", allowed).map(values).unwrap_or_default();
+        let allow = section
+            .values("allow", allowed)
+            .map(Found::into_values)
+            .unwrap_or_default();
         let deny = section
             .values("deny", agent_pattern)
-            .map(values)
+            .map(Found::into_values)
             .unwrap_or_default();
         let deny_robots = section.read(&keys::DENY_ROBOTS);
         if deny.is_empty() && !deny_robots {
@@ -200,10 +211,6 @@ impl Reader<'_> {
             echo: section.read(&keys::ECHO),
         })
     }
-}
-
-fn values<T>(found: Found<Vec<Found<T>>>) -> Vec<T> {
-    found.value.into_iter().map(|found| found.value).collect()
 }
 
 fn agent_pattern(text: &str) -> Result<AgentPattern, Wrong> {
