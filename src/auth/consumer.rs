@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Consumers and their JWT issuers.
 
 use crate::credential::Credential;
 use crate::jwt::claims::RequiredClaim;

@@ -1,4 +1,4 @@
-//! What is kept of a credential.
+//! Hashed credentials and their expiry.
 
 use std::collections::BTreeMap;
 use std::fmt;

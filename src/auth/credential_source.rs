@@ -1,4 +1,4 @@
-//! Where requests have their credentials.
+//! The headers and query parameters that carry credentials.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! All consumers, found by what they prove themselves by.
+//! Finds the consumer that a request's credentials belong to.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -1,8 +1,21 @@
-//! Consumers: whom requests prove to be from, and by what. Pure.
+//! Authenticates requests by API key, password or JWT. Does no I/O.
 //!
-//! Owns what is kept of credentials, which is their hashes only, and how a request is matched with them: one hash and one
-//! search, however many consumers there are. Signed tokens are confirmed by the keys of their issuers. Promises to compare in
-//! constant time, and that no credential is ever shown.
+//! - `consumer`: consumers and their JWT issuers.
+//! - `policy`: the authentication settings of a route.
+//! - `credential`: hashed credentials.
+//! - `credential_source`: where a request carries them.
+//! - `directory`: finds the consumer of a request.
+//! - `access`: allow and deny lists.
+//! - `rejection`: the reasons for a failure.
+//! - `jwt`: token verification.
+//! - `htpasswd`: password hashes of htpasswd files.
+//! - `pem`: tells inline PEM from a file path.
+//!
+//! API keys and consumer passwords are stored only as hashes. A lookup takes one hash and one search, however many consumers
+//! there are. Comparisons take constant time, and no credential is ever shown.
+//!
+//! Without the Cargo feature `gateway`, the `*_disabled.rs` files replace their namesakes, and no htpasswd password or JWT can be
+//! verified.
 
 mod access;
 mod consumer;

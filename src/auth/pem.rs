@@ -1,4 +1,4 @@
-//! Certificates and keys in PEM (RFC 7468): the name of a file, or the text itself.
+//! Tells inline PEM (RFC 7468) from a file path, and redacts it.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The authentication settings of a route.
 
 use crate::credential_source::Source;
 use crate::jwt::token::TokenTerms;

@@ -1,5 +1,5 @@
-//! What programs write: a configuration as a tree, whose values know what they come from, such as a place in Kong's file. It
-//! becomes the text of a file, or a layer that needs no file, so that errors name that place.
+//! Builds a configuration in code, as a tree whose values record their source, such as a position in a Kong file. The tree
+//! becomes YAML text or a layer.
 
 use std::fmt::Write as _;
 use std::ops::Range;

@@ -1,16 +1,26 @@
-//! Parses and validates the configuration, and recognizes the paths and credentials of requests.
+//! Parses and validates the configuration. Does no I/O: it takes text, and returns a [`Config`] or all errors at once, each with
+//! its position.
 //!
-//! This crate does no I/O: it takes text, and returns a configuration or all errors at once. Start at [`config`], which merges the file,
-//! the environment and the flags.
+//! - `model`: the validated configuration.
+//! - `load`: the file, environment variables, flags and secrets, merged in layers.
+//! - `tree`: unvalidated values with their positions.
+//! - `schema`: the types that declare a setting, and the section reader.
+//! - `sections`: the declaration, reader and JSON form of every setting.
+//! - `operations`: serialization, digests, merging and other work on a whole configuration.
+//! - `warnings`: settings that are valid but ineffective.
+//! - `reference`: the generated JSON Schema and documentation tables.
+//! - `diagnostics`: errors and their positions.
+//! - `text`: parsers and formatters of single values.
+//! - `maxima`: the largest supported configuration.
+//! - `yaml`: bounds on the size, depth and aliases of YAML input.
+//! - `document`: builds a configuration in code.
+//! - `request`: path normalization and client IP resolution.
 //!
-//! - [`path`] normalizes request paths for routes, limits and upstreams.
-//! - [`client_ip`] determines the client address behind trusted proxies.
-//! - [`consumers`] authenticates requests.
-//! - [`document`] builds a configuration in code.
-//! - [`yaml`] bounds the size, depth and aliases of YAML input.
+//! [`Layer::from_yaml`] parses a file, and [`Layer::set`] adds a flag or variable. [`Layer::over`] merges them: flags override
+//! the environment, which overrides the file. [`Config::resolve`] reads the typed values and validates them.
 //!
-//! Without the Cargo feature `gateway`, the same configurations are accepted, but password hashes, JWT keys and log filters are not
-//! parsed, and no password or token can be verified.
+//! Without the Cargo feature `gateway`, the same configurations are accepted, but password hashes, JWT keys and log filters are
+//! not parsed.
 
 #![cfg_attr(
     not(feature = "gateway"),
@@ -38,7 +48,6 @@ mod text;
 mod tree;
 mod warnings;
 pub mod yaml;
-
 
 pub use diagnostics::error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
 pub use diagnostics::key_path::{KeyPath, Step};

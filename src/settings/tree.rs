@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! A YAML tree of unvalidated strings, each with its source position.
 
 use crate::diagnostics::error::{At, ConfigError, Origin};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Who signs tokens for consumers, and whether one of them has signed a token.
+//! The JWT issuers of all consumers, indexed by name.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Keys that issuers of tokens publish under a URL (JWKS, RFC 7517 §5). Who fetches them is a shell.
+//! Caches the key sets that issuers publish at a URL (JWKS, RFC 7517 §5). The caller fetches them.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

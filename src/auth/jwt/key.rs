@@ -1,4 +1,4 @@
-//! Keys that tokens are signed with, and ring as what checks the signatures for `jsonwebtoken`.
+//! JWT verification keys, and the ring backend for `jsonwebtoken`.
 
 use std::fmt;
 use std::sync::Once;

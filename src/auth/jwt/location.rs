@@ -1,4 +1,4 @@
-//! Where requests have their tokens.
+//! The places in a request that can carry a JWT.
 
 use std::borrow::Cow;
 use std::fmt;

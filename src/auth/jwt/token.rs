@@ -1,4 +1,4 @@
-//! Signed tokens: JSON Web Tokens (RFC 7519) as clients present them, and what they have to say.
+//! Parses JSON Web Tokens (RFC 7519), and checks their times and audience.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is wrong with a configuration, where it was written, and what to do about it.
+//! Configuration errors, each with a position and a remedy.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

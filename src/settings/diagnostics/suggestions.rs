@@ -1,4 +1,4 @@
-//! Remedies for the vocabulary and file formats of other gateways.
+//! Remedies for the terms of other gateways.
 
 /// Keys of Weir, each with the names that other products use.
 const SYNONYMS: [(&str, &[&str]); 11] = [

@@ -1,4 +1,4 @@
-//! The settings that `weir run` takes from its command line or its environment as well.
+//! The settings that `weir run` also accepts as flags or environment variables.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! Consumers in a file of their own: who maintains them need not touch the rest, and a Secret can hold them.
+//! Loads consumers from a separate file, which can be maintained independently and kept in a Secret.
 
 use std::path::PathBuf;
 

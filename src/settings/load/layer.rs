@@ -1,5 +1,4 @@
-//! A partial configuration: a tree of texts, each with the place it was written, and how one such tree
-//! is laid over another.
+//! One source of unvalidated settings, and the merging of sources.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! A merged layer to a [`Config`], or everything that is wrong with it.
+//! Reads a merged layer into a configuration, or returns all of its errors.
 
 use std::borrow::Borrow;
 

@@ -1,4 +1,4 @@
-//! YAML text to a tree of texts with their lines and columns.
+//! Parses YAML into a tree of strings with their lines and columns.
 //!
 //! Works on the parser's events, not through serde: serde stops at the first error and does not know
 //! where a key stood. Bounds size, nesting and what aliases unfold to, so that no file can exhaust

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The root of the validated configuration.
 
 use super::kubernetes::{KubernetesConfig, TenancyConfig};
 use super::limits::{LimitsConfig, TableSizeOrigin};

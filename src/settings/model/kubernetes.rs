@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of the Kubernetes controller.
 
 use ipnet::IpNet;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The rules, and the settings that all of them share.
 
 use crate::model::rules::definition::RuleDefinition;
 use crate::text::format::text;

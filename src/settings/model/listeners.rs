@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Listeners and their TLS settings.
 
 use serde_json::{Value, json};
 use std::fmt;

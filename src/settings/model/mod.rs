@@ -1,4 +1,20 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The types of a validated configuration. They do not depend on the code that reads them.
+//!
+//! - `config`: the root type.
+//! - `server`: admin API, DNS and reload.
+//! - `listeners`: addresses and TLS.
+//! - `proxy`: request limits and client identification.
+//! - `routes`: matches, actions and policies.
+//! - `upstreams`: endpoints, retries and health checks.
+//! - `rules`: rate limit rules.
+//! - `limits`: settings shared by all rules.
+//! - `ratelimit`: the rate limit service.
+//! - `replication`: membership and counter replication.
+//! - `observability`: logs and traces.
+//! - `kubernetes`: the controller.
+//! - `counter_names`: shared counters of generated routes.
+//! - `extensions`: settings that released types have no field for.
+//! - `surroundings`: host facts that provide defaults.
 
 pub(crate) mod config;
 pub(crate) mod counter_names;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of the process log, the access log and tracing.
 
 use std::fmt;
 use std::path::PathBuf;

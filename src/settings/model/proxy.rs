@@ -1,4 +1,4 @@
-//! Who a client is: which header names it.
+//! Request limits and timeouts, and the headers that identify a client.
 
 use http::HeaderName;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of the rate limit service: its listener, domains and descriptors.
 
 use crate::text::format::Redacted;
 use std::net::SocketAddr;

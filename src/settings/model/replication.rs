@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of cluster membership, counter replication and the bounded mode.
 
 use crate::text::format::Redacted;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of the admin API, DNS resolution and hot reload.
 
 use crate::text::format::Redacted;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Facts about the host that provide defaults.
 
 use std::net::IpAddr;
 

@@ -1,5 +1,4 @@
-//! What nodes of one cluster have to agree on: the identity key, and a digest to compare.
-
+//! The identity key and the digest of the settings that all nodes of a cluster must share.
 
 use sha2::{Digest as _, Sha256};
 

@@ -1,6 +1,5 @@
 //! The configuration in force as JSON, in the shape of the file, without its secrets.
 
-
 use serde_json::Value;
 
 use crate::Config;

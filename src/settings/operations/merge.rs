@@ -1,4 +1,4 @@
-//! Two configurations of one node: that of its file, and what somebody else asks for beside it.
+//! Merges generated routes, upstreams, rules and consumers into the configuration from the file.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,14 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Methods of [`Config`](crate::Config) that work on a whole, validated configuration.
+//!
+//! - `json`: serialization, with or without secrets.
+//! - `restart`: changes that need a restart.
+//! - `merge`: adds generated routes, upstreams and rules.
+//! - `rule_update`: validates a rule change at run time.
+//! - `cluster_digest`: the settings that all nodes must share.
+//! - `consumer_digest`: the digest of consumers.
+//! - `table_size`: the size of the counter table.
+//! - `quota`: the rules that a quota route reports.
+//! - `rule_traits`: the limiter's view of rule settings.
 
 pub(crate) mod cluster_digest;
 mod consumer_digest;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Derives the limiter's view of the rule settings that the released `Rule` lacks.
 
 use crate::Config;
 use crate::model::rules::selector::Selector;

@@ -1,4 +1,4 @@
-//! What may be changed of a rule in a running cluster: what the same change in the file would be told.
+//! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
 

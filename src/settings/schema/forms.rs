@@ -1,4 +1,4 @@
-//! How the texts of a configuration are written.
+//! The string formats of settings, each with a pattern, examples and a redaction rule.
 
 use weir_auth::pem;
 

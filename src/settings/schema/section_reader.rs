@@ -1,4 +1,4 @@
-//! Reading of a layer by sections, which know the keys they have.
+//! Reads one mapping of the input, and reports the keys that no reader asked for.
 //!
 //! A section notes what is wrong in the [`Report`] and goes on, so that one pass finds every error.
 

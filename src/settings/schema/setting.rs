@@ -1,4 +1,4 @@
-//! What one entry says of a setting.
+//! The declaration of a setting: its name, default, flag, documentation and parser.
 
 use serde_json::Value as Json;
 

@@ -1,4 +1,4 @@
-//! What may stand under a key, in words.
+//! The values that a setting allows, and their description.
 
 use std::fmt::Display;
 

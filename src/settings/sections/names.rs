@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Collects defined and referenced names, and reports duplicate and unknown ones.
 
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{At, Report, did_you_mean};

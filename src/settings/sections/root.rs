@@ -1,11 +1,4 @@
-//! Every setting, one file for each section of the configuration.
-//!
-//! To add one, give the struct of its section a field and write an entry beside it; the reader of the section asks for the
-//! entry, and its list names it. The environment variable, `/v1/config`, the schema and the documentation follow, the last by
-//! `scripts/reference`. A number, a switch or a duration ends in `typed()`, any other text in `read_by(…)`. An entry with a flag also gets a line in `src/cli/args/run.rs`, which says where the help has it.
-//!
-//! [`setting`] says what an entry is made of, with [`values`] and [`forms`]. Of `rules`, `consumers`, `upstreams` and
-//! `routes`, only the keys stand here: what reads them has folders of its own.
+//! Declares the top-level keys of the configuration.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Readers of the texts that have a syntax of their own: limits, servers, hosts, networks, filters.
+//! Parses values with their own syntax: limits, targets, hosts, networks, PEM and log filters.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;

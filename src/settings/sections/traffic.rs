@@ -1,4 +1,4 @@
-//! Rules, upstreams and routes, which refer to one another by name.
+//! Reads consumers, upstreams, routes and rules, which refer to each other by name.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! Tests of the whole way from texts to a configuration.
+//! Tests from configuration text to a validated configuration.
 
 mod bounded;
 mod customers;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Formats values for JSON and debug output.
 
 use humantime::format_duration;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Readers of single values: a text to a checked value, or what is wrong with it.
+//! Parses single values. Each parser returns the value, or a problem and a remedy.
 
 use std::fmt::Display;
 use std::net::SocketAddr;

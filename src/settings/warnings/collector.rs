@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Gathers a bounded number of warnings, and finds their positions.
 
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;

@@ -1,6 +1,18 @@
-//! Warnings about valid settings that cannot do what they appear to do.
+//! Warnings about valid settings that cannot do what they appear to do. They are not errors, because each can be intended and
+//! earlier versions accepted it.
 //!
-//! They are not errors, because each can be intended and earlier versions accepted it.
+//! - `collector`: gathers warnings and finds their positions.
+//! - `routes`: routes that match less than they appear to.
+//! - `paths`: pattern syntax in literal paths.
+//! - `connections`: TLS passthrough and session cookies.
+//! - `rules`: rules that count other requests than they appear to.
+//! - `forward_auth`: limits that forward auth cannot enforce.
+//! - `authentication`: ineffective credential checks.
+//! - `headers`: headers that are read before Weir sets them.
+//! - `precedence`: shadowed access rules.
+//! - `deployment`: node settings.
+//! - `unused`: settings that another one disables.
+//! - `empty`: empty values.
 
 mod authentication;
 mod collector;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! HTTP Basic authentication against the users of an htpasswd file.
 
 use http::HeaderValue;
 use serde_json::{Value, json};

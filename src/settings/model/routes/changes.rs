@@ -1,4 +1,4 @@
-//! Changes to named values: header fields, and parameters of a query.
+//! Modifications of headers and query parameters.
 
 use std::fmt;
 

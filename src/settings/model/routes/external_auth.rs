@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Authorization of requests by an external HTTP service.
 
 use crate::text::format::text;
 use http::uri::PathAndQuery;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The settings of a route to an LLM API.
 
 use crate::text::scalars::{Wrong, shown, wrong};
 use serde_json::{Value, json};

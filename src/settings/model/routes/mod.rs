@@ -1,4 +1,14 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The types of routes.
+//!
+//! - `route`: matches and actions.
+//! - `policies`: CORS, IP restrictions, correlation IDs and session cookies.
+//! - `basic_auth`: htpasswd users.
+//! - `external_auth`: authorization by an HTTP service.
+//! - `user_agents`: `User-Agent` restrictions.
+//! - `llm`: routes to LLM APIs.
+//! - `changes`: header and query modifications.
+//! - `template`: values that are computed per request.
+//! - `pattern`: regular expressions.
 
 pub(crate) mod basic_auth;
 pub(crate) mod changes;

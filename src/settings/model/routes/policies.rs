@@ -1,4 +1,4 @@
-//! What a route demands of requests, and says to browsers: what can be said of all routes at once, too.
+//! The policies that a route can set, or inherit from `all_routes`.
 
 use std::time::Duration;
 

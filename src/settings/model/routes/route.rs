@@ -1,4 +1,4 @@
-//! Which requests a route takes, and what becomes of them.
+//! A route: the requests that it matches, and its action.
 
 use std::fmt;
 use std::time::Duration;

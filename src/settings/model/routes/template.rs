@@ -1,4 +1,4 @@
-//! Values that are worked out for each request, such as `Bearer $(headers.apikey)`.
+//! Values that are computed for each request, such as `Bearer $(headers.apikey)`.
 //!
 //! The language between the parentheses is what Kong's `request-transformer` takes from Lua, as far as a value can be said by
 //! it without a program: values of the request, texts, comparisons, `and`, `or`, `not`, `..`, and a few functions of texts.

@@ -1,4 +1,4 @@
-//! Who may call a route, by what a client calls itself in `User-Agent`.
+//! Allows or denies requests by their `User-Agent`.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! How one endpoint of an upstream is chosen: the type, and the text that it is written as.
+//! Load balancing policies and their text form.
 
 use std::fmt;
 use std::str::FromStr;

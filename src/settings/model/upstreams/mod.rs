@@ -1,4 +1,7 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The types of upstreams.
+//!
+//! - `upstream`: targets, retries, ejection, health checks and TLS.
+//! - `load_balancing`: endpoint selection policies.
 
 pub(crate) mod load_balancing;
 pub(crate) mod upstream;

@@ -1,4 +1,4 @@
-//! The section `upstreams`: where requests may go, how a server is chosen, watched and tried again.
+//! An upstream: its targets, retries, outlier ejection, health checks and TLS.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! Whose request it is: the socket's peer, or the client that trusted proxies say they speak for. Pure.
+//! Determines the client address: the socket's peer, or the address that trusted proxies report. `forwarded` parses and writes
+//! the `Forwarded` header.
 
 pub mod forwarded;
 

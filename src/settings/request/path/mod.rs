@@ -1,4 +1,5 @@
-//! The normal form of request paths, and what of their spelling goes upstream. Pure.
+//! Normalizes request paths. `request_path` handles encoded delimiters, `parameters` handles path parameters, and `upstream_path`
+//! builds the path that is sent upstream.
 //!
 //! One string is matched by routes and counted by limits, so that no spelling of a path gets past a route or a counter.
 //! Promises that normalising is idempotent, never makes a path longer, and copies nothing that is normal already.

@@ -1,4 +1,4 @@
-//! A path as it goes upstream: as the client wrote it, save for what would let it dodge a route or a limit.
+//! The path that is sent upstream: the client's spelling, except where that could evade a route or a limit.
 
 use std::borrow::Cow;
 use std::ops::Range;

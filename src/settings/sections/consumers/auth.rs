@@ -1,4 +1,4 @@
-//! The key `auth`: how the requests of a route prove whom they are from, and who may call it.
+//! The key `auth`: where a route finds credentials, and which consumers may call it.
 
 use serde_json::{Value, json};
 

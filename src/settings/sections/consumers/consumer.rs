@@ -1,5 +1,4 @@
-//! The keys `consumers`, `consumer_groups` and `auth`: whom requests can be from, and how they prove it.
-
+//! Reads and serializes `consumers` and `consumer_groups`.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! The key `tokens` of a consumer: who signs tokens for it.
+//! The key `tokens` of a consumer: its JWT issuers.
 
 use serde_json::{Value, json};
 

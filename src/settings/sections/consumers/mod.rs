@@ -1,4 +1,12 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The keys `consumers`, `consumer_groups` and `auth`.
+//!
+//! - `settings`: the declarations.
+//! - `consumer`: reads consumers and groups.
+//! - `api_keys`: API keys and their expiry.
+//! - `issuers`: JWT issuers.
+//! - `claims`: required JWT claims.
+//! - `auth`: authentication of a route.
+//! - `values`: names and credential hashes.
 
 pub(crate) mod api_keys;
 pub(super) mod auth;

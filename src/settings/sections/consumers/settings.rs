@@ -1,4 +1,4 @@
-//! Whom requests can be from, and how they prove it.
+//! Declares the keys of `consumers` and `auth`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Parses consumer names, group names and credentials.
 
 use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Domains and their descriptors: what is limited, as a tree of keys and values.
+//! Reads the domains of the rate limit service and their descriptor trees.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;

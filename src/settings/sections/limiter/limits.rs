@@ -1,4 +1,4 @@
-//! The section `limits`: what holds for all rules.
+//! The section `limits`: settings shared by all rules.
 
 use serde_json::json;
 

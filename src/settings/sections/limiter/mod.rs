@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The sections that configure the limiter, apart from rules.
+//!
+//! - `limits`: settings shared by all rules.
+//! - `snapshot`: counter persistence.
+//! - `ratelimit`: the rate limit service.
+//! - `descriptors`: its domains and descriptors.
 
 pub(crate) mod descriptors;
 pub(crate) mod limits;

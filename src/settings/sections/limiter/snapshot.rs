@@ -1,4 +1,4 @@
-//! The section `limits.snapshot`: where counts of long windows are kept for a restart of all nodes at once.
+//! The section `limits.snapshot`: persists the counters of long windows across a restart of all nodes.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The section `access_log`: what is written of each request, and where.
-
+//! The section `access_log`: format and destination.
 
 use serde_json::json;
 

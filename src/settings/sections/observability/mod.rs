@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The sections that configure logs and traces.
+//!
+//! - `log`: the process log.
+//! - `access_log`: the access log.
+//! - `tracing`: trace export.
 
 pub(crate) mod access_log;
 pub(crate) mod log;

@@ -1,4 +1,4 @@
-//! The section `bounded`: what the bounded mode assumes and gives up.
+//! The section `bounded`: timing and failure policy of the bounded mode.
 
 use std::time::Duration;
 

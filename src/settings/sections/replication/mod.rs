@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The sections that configure how nodes share counters.
+//!
+//! - `cluster`: membership and gossip transport.
+//! - `sync`: the replication mode.
+//! - `bounded`: the bounded mode.
 
 pub(crate) mod bounded;
 pub(crate) mod cluster;

@@ -1,6 +1,5 @@
 //! The key `basic_auth`: HTTP Basic authentication against the lines of an htpasswd file.
 
-
 use super::values::one_line;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;

@@ -1,4 +1,4 @@
-//! Routes that leave nothing to others, and bounds on what all of them cost.
+//! Reports routes with identical matches, and bounds the total size of the route table.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,6 +1,5 @@
 //! The key `external_auth`: an HTTP service that decides whether a request may pass.
 
-
 use http::Method;
 use http::uri::PathAndQuery;
 

@@ -1,4 +1,16 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The keys `routes`, `all_routes` and `routing`.
+//!
+//! - `settings`: declarations of matches and actions.
+//! - `policy_settings`: declarations that `all_routes` shares.
+//! - `reader`: reads one route.
+//! - `basic_auth`: htpasswd users.
+//! - `external_auth`: authorization by an HTTP service.
+//! - `session_cookie`: session affinity.
+//! - `llm`: routes to LLM APIs.
+//! - `values`: parsers of single values.
+//! - `conflicts`: duplicate matches and total size.
+//! - `passthrough`: settings that TLS passthrough would bypass.
+//! - `json`: serialization.
 
 pub(crate) mod basic_auth;
 pub(crate) mod conflicts;

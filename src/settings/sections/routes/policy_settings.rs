@@ -1,4 +1,4 @@
-//! What a route demands of requests, and changes in them and in responses: for one route, or for all.
+//! Declares the policies and modifications that a route or `all_routes` can set.
 
 use std::time::Duration;
 

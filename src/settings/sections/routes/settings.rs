@@ -1,4 +1,4 @@
-//! Which requests go where.
+//! Declares the keys of `routes` and `routing`.
 
 use std::time::Duration;
 

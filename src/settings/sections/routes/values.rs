@@ -1,4 +1,4 @@
-//! Readers of the texts that routes are made of.
+//! Parses the values of route settings.
 
 use std::net::Ipv6Addr;
 

@@ -1,4 +1,4 @@
-//! What the bounded mode cannot promise of rules.
+//! Rejects rules for which the bounded mode cannot keep its guarantee.
 
 use std::time::Duration;
 

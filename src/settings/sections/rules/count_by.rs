@@ -1,4 +1,4 @@
-//! What a rule counts by: `by`, `missing`, `ipv4_prefix`, `ipv6_prefix`.
+//! The counter key of a rule: `by`, `missing`, `ipv4_prefix` and `ipv6_prefix`.
 
 use super::settings as keys;
 use crate::diagnostics::error::{Report, did_you_mean};

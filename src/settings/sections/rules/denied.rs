@@ -1,4 +1,4 @@
-//! What a denied client is told: `denied`.
+//! The key `denied`: the response to a denied request.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};

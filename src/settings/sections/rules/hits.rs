@@ -1,4 +1,4 @@
-//! What requests cost: `hits`, a number for all of them, or a section that says more.
+//! The key `hits`: the cost of a request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Rules as texts: as a file would say them, and for the digest by which nodes compare what they go by.
+//! Serializes rules, as in the file and as input of the cluster digest.
 
 use serde_json::{Value, json};
 

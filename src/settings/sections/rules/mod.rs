@@ -1,4 +1,20 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The key `rules`, with one file for each group of keys.
+//!
+//! - `settings`: the declarations.
+//! - `rule`: reads one rule and its scope.
+//! - `count_by`: the counter key.
+//! - `selectors`: `for`, `exempt` and `deny`.
+//! - `windows`: fixed and sliding windows.
+//! - `limit_kinds`: token buckets, concurrency, queues and bans.
+//! - `hits`: request costs.
+//! - `token_costs`: LLM token costs.
+//! - `options`: algorithm, shadow mode and failure policy.
+//! - `denied`: the denial response.
+//! - `overrides`: tiers.
+//! - `bounded_mode`: restrictions of the bounded mode.
+//! - `positions`: a rule with its source positions.
+//! - `reachability`: rules that can never apply.
+//! - `json`: serialization and digest input.
 
 pub(crate) mod bounded_mode;
 mod count_by;
@@ -11,7 +27,6 @@ mod overrides;
 mod positions;
 pub(crate) mod reachability;
 pub(crate) mod rule;
-mod scope;
 pub(super) mod selectors;
 pub(super) mod settings;
 mod token_costs;

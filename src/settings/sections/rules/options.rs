@@ -1,5 +1,4 @@
-//! What a rule does in its own way: how its windows follow one another, whether it denies, what its clients see, and
-//! what becomes of requests that its mode cannot decide.
+//! The algorithm, shadow mode, response headers and failure policy of a rule.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! Other windows for some: `overrides`.
+//! The key `overrides`: tiers with their own limits.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! A rule with the source positions of its keys, for checks that run after all rules are read.
 
 use crate::diagnostics::error::At;
 use crate::model::rules::definition::RuleDefinition;

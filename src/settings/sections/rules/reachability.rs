@@ -1,4 +1,4 @@
-//! Rules that could never apply, which nobody writes on purpose.
+//! Reports rules that can never apply.
 
 use std::collections::HashMap;
 

@@ -1,17 +1,15 @@
-//! Rules: who is limited, by what, and by how much.
-//!
-//! One file for each thing that a rule says, with its keys. A setting that a rule does not need stands in [`Rule::new`]
-//! with its default.
+//! Reads one rule with its scope and tiers. Optional settings have their defaults in [`Rule::new`].
 
 use super::positions::{Places, Written};
 use crate::diagnostics::error::Report;
+use crate::maxima;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::{Names, unique_name};
 use crate::sections::syntax::{rule_text, sync_mode};
-use crate::text::scalars::{Wrong, boolean};
-use weir_rules::{Period, Rule, SyncMode};
+use crate::text::scalars::{Wrong, boolean, plain_name};
+use weir_rules::{Period, Rule, RuleScope, SyncMode};
 
 /// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
 pub(crate) fn read(
@@ -22,7 +20,7 @@ pub(crate) fn read(
 ) -> Vec<Written> {
     let name = unique_name(&mut section, &mut names.rules, report);
     let by = super::count_by::read(&mut section, report);
-    let scope = super::scope::read(&mut section, names, report);
+    let scope = read_scope(&mut section, names, report);
     let whom = super::selectors::read(&mut section, names, report);
 
     let mode = section.optional_value("mode", sync_mode);
@@ -110,4 +108,23 @@ fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
         ..wrong
     });
     Ok((true, Some(period?)))
+}
+
+/// Reads the keys.
+fn read_scope(section: &mut Section<'_>, names: &mut Names, report: &Report) -> RuleScope {
+    let routes = section.values_up_to("route", maxima::ROUTES, plain_name);
+    let upstream = section.value("upstream", plain_name);
+    if let (Some(_), Some(upstream)) = (&routes, &upstream) {
+        let problem = "`route` and `upstream` are mutually exclusive";
+        report.wrong(&upstream.at, problem, "remove one of them");
+    }
+    section.reject_empty_list("route", "add a route name, or remove the key");
+    let routes = routes.map(|list| list.value);
+    names.routes_wanted.extend(routes.iter().flatten().cloned());
+    names.upstreams_wanted.extend(upstream.clone());
+    match (routes, upstream) {
+        (Some(routes), _) => RuleScope::Routes(routes.into_iter().map(|found| found.value).collect()),
+        (None, Some(upstream)) => RuleScope::Upstream(upstream.value),
+        (None, None) => RuleScope::Everything,
+    }
 }

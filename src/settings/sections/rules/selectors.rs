@@ -1,4 +1,4 @@
-//! Whom a rule concerns: `for`, `exempt`, `deny`, `one_of`; and whom all rules spare or refuse.
+//! The keys `for`, `exempt`, `deny` and `one_of` of a rule, and the global `exempt` and `deny` lists.
 
 use crate::diagnostics::error::Report;
 use crate::model::rules::selector::Selector;

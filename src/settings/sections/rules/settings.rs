@@ -1,4 +1,4 @@
-//! The keys of `rules`, which `config/rules` reads.
+//! Declares the keys of `rules`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How much a rule admits and over which time: `windows`, and the other kinds of limits in `kinds`.
+//! The key `windows`, and its consistency with the limits in `limit_kinds`.
 
 use super::token_costs::in_unit;
 use super::{bounded_mode, limit_kinds};

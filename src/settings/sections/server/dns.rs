@@ -1,4 +1,4 @@
-//! The section `dns`: how names of upstreams are looked up.
+//! The section `dns`: resolution of upstream names.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,12 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The sections that configure one node.
+//!
+//! - `node_id`: its name.
+//! - `listeners`: addresses, TLS and the PROXY protocol.
+//! - `proxy`: request limits and timeouts.
+//! - `admin`: the admin API.
+//! - `dns`: name resolution.
+//! - `reload`: hot reload.
+//! - `kubernetes`: the controller.
 
 pub(crate) mod admin;
 pub(crate) mod dns;

@@ -1,4 +1,4 @@
-//! The section `reload`: when a node reads its configuration anew without being told to.
+//! The section `reload`: polling of the configuration file.
 
 use std::time::Duration;
 

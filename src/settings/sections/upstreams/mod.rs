@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The key `upstreams`.
+//!
+//! - `settings`: the declarations.
+//! - `upstream`: reads one upstream.
+//! - `timeouts`: timeouts and their defaults.
+//! - `values`: parsers of single values.
+//! - `json`: serialization.
 
 mod json;
 pub(super) mod settings;

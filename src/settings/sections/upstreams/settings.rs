@@ -1,4 +1,4 @@
-//! The keys of `upstreams`, which `config/upstreams` reads.
+//! Declares the keys of `upstreams`.
 
 use std::time::Duration;
 

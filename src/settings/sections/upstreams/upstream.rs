@@ -1,4 +1,4 @@
-//! From sections of a file to upstreams.
+//! Reads one upstream.
 
 use std::time::Duration;
 

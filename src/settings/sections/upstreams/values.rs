@@ -1,4 +1,4 @@
-//! Readers of the texts that upstreams are made of.
+//! Parses the values of upstream settings.
 
 use http::StatusCode;
 

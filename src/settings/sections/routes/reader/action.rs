@@ -1,4 +1,4 @@
-//! From sections of a file to what becomes of requests.
+//! Reads the action of a route: forward, redirect or respond.
 
 use http::{HeaderValue, StatusCode};
 

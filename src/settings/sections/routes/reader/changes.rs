@@ -1,4 +1,4 @@
-//! From sections of a file to changes of header fields and of the query.
+//! Reads header and query modifications.
 
 use std::collections::HashMap;
 

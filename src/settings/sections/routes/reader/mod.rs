@@ -1,4 +1,9 @@
-//! From sections of a file to routes.
+//! Reads a route: its matches here, and the rest in the submodules.
+//!
+//! - `action`: forwarding, redirects and fixed responses.
+//! - `traffic_split`: weighted upstreams and mirrors.
+//! - `changes`: header and query modifications.
+//! - `policies`: CORS, restrictions and other policies.
 
 mod action;
 mod changes;

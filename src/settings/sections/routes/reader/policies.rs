@@ -1,4 +1,4 @@
-//! From sections of a file to what routes demand of requests.
+//! Reads the policies of a route, such as CORS and IP restrictions.
 
 use http::{HeaderName, Method, StatusCode};
 

@@ -1,4 +1,4 @@
-//! From sections of a file to the upstreams that share the requests of a route, or get copies of them.
+//! Reads weighted upstreams and mirrors.
 
 use super::{Reader, check_count};
 use crate::model::routes::route::{Forward, Mirror, PartAction, RouteAction, RoutePart};
