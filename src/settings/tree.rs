@@ -1,6 +1,7 @@
 //! A YAML tree of unvalidated strings, each with its source position.
 
 use crate::diagnostics::error::{At, ConfigError, Origin};
+use crate::diagnostics::key_path::KeyPath;
 use std::fmt;
 use std::sync::Arc;
 
@@ -98,7 +99,7 @@ impl Node {
     }
 
     /// The place of this node under `key`.
-    pub fn at(&self, key: crate::diagnostics::key_path::KeyPath) -> At {
+    pub fn at(&self, key: KeyPath) -> At {
         At {
             origin: self.origin.clone(),
             key,

@@ -4,6 +4,8 @@ use std::borrow::Borrow;
 
 use super::layer::Layer;
 use crate::diagnostics::error::{ConfigErrors, Report};
+use crate::diagnostics::key_path::KeyPath;
+use crate::model::counter_names::CounterNames;
 use crate::model::proxy::DownstreamConfig;
 use crate::model::surroundings::Surroundings;
 use crate::schema::section_reader::Section;
@@ -19,11 +21,7 @@ use crate::{Config, load};
 /// Reads and checks a whole configuration.
 pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
     let report = Report::default();
-    let mut root = Section::open(
-        &layer.root,
-        crate::diagnostics::key_path::KeyPath::default(),
-        &report,
-    );
+    let mut root = Section::open(&layer.root, KeyPath::default(), &report);
     let node_id = node_id::read(&mut root, surroundings, &report);
     let mut names = Names::default();
     let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
@@ -99,7 +97,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Conf
         reload,
         kubernetes,
         tenancy,
-        counter_names: crate::model::counter_names::CounterNames::default(),
+        counter_names: CounterNames::default(),
         extensions: traffic.extensions,
         secret_files: layer.secret_files.clone(),
         table_size_origin,

@@ -94,7 +94,7 @@ pub struct BoundedConfig {
     pub strict_start: bool,
     /// What a node without a share does.
     pub when_without_share: WithoutShare,
-    /// Allows windows above [`LONG_WINDOW`](crate::sections::rules::bounded_mode::LONG_WINDOW).
+    /// Allows windows above [`LONG_WINDOW`](crate::LONG_WINDOW).
     pub allow_long_windows: bool,
     /// Whether a node that comes back may take it that its former process has stopped.
     pub retire_on_restart: bool,

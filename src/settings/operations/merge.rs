@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::Config;
 use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
 use crate::model::listeners::ListenerConfig;
+use crate::model::listeners::clash;
 use weir_auth::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
 
@@ -86,11 +87,7 @@ impl Config {
             report.wrong(&place(key), problem, "choose a different name");
         }
         for other in &others.listen {
-            if self
-                .listen
-                .iter()
-                .any(|one| crate::model::listeners::clash(one.address, other.address))
-            {
+            if self.listen.iter().any(|one| clash(one.address, other.address)) {
                 let problem = format!("{} is already used by a Gateway listener", other.address);
                 report.wrong(&place("listen"), problem, "choose a port below 10000");
             }

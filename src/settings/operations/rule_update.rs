@@ -9,6 +9,7 @@ use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::Names;
+use crate::sections::rules::limit_kinds;
 use crate::sections::rules::rule;
 use weir_rules::{Rule, SyncMode, Windows, family_name};
 
@@ -75,7 +76,7 @@ impl Config {
             None => &mut json,
         };
         if let Some(keys) = changed.as_object_mut() {
-            keys.retain(|key, _| !crate::sections::rules::limit_kinds::KEYS.contains(&key.as_str()));
+            keys.retain(|key, _| !limit_kinds::KEYS.contains(&key.as_str()));
         }
         changed["windows"] = windows.into();
         // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
@@ -97,7 +98,7 @@ impl Config {
         let mut limits = windows
             .collect::<Result<_, weir_rules::RuleError>>()
             .map_err(|error| error.to_string())?;
-        crate::sections::rules::limit_kinds::inherit(&mut limits, &rule.windows);
+        limit_kinds::inherit(&mut limits, &rule.windows);
         Ok(limits.into())
     }
 }

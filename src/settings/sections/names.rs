@@ -2,6 +2,7 @@
 
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{At, Report, did_you_mean};
+use crate::model::extensions::Extensions;
 use crate::schema::section_reader::{Found, Section};
 use crate::text::scalars::plain_name;
 use std::collections::HashMap;
@@ -13,7 +14,7 @@ const NEAREST_MAX: usize = 100;
 /// The names that exist, and those that are referred to.
 #[derive(Default)]
 pub(crate) struct Names {
-    pub(crate) extensions: crate::model::extensions::Extensions,
+    pub(crate) extensions: Extensions,
     pub(crate) listeners: HashMap<String, At>,
     /// All listeners have `forward_auth`, so no upstream is needed.
     pub(crate) is_forward_auth_only: bool,

@@ -9,7 +9,7 @@ use http::uri::Scheme;
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
-use crate::text::scalars::{Wrong, integer, shown, socket_addr, wrong};
+use crate::text::scalars::{Wrong, integer, invalid, shown, socket_addr, wrong};
 use weir_auth::pem::{BEGIN, is_pem};
 use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
 
@@ -132,8 +132,9 @@ fn unix_target(text: &str) -> Result<Target, Wrong> {
     if path.starts_with('/') && path.len() <= SOCKET_PATH_BYTES_MAX && !path.contains(char::is_control) {
         return Ok(target);
     }
-    wrong(
-        format!("invalid Unix socket `{}`", shown(text)),
+    invalid(
+        "Unix socket",
+        text,
         format!("use an absolute path of up to {SOCKET_PATH_BYTES_MAX} bytes, such as `unix:/run/app.sock`"),
     )
 }
@@ -150,10 +151,7 @@ fn service_target(text: &str, place: &str) -> Result<Target, Wrong> {
         (is_label(namespace) && is_label(name)).then_some((namespace, name, port))
     });
     let Some((namespace, name, port)) = parts else {
-        return wrong(
-            format!("invalid Service reference `{}`", shown(text)),
-            "use service:NAMESPACE/NAME:PORT",
-        );
+        return invalid("Service reference", text, "use service:NAMESPACE/NAME:PORT");
     };
     Ok(Target {
         tls: false,
@@ -199,10 +197,7 @@ pub(crate) fn server_name(text: &str) -> Result<String, Wrong> {
     if is_host_name(text) || text.parse::<IpAddr>().is_ok() {
         Ok(text.to_owned())
     } else {
-        wrong(
-            format!("invalid hostname `{}`", shown(text)),
-            "use a name such as `app.example.com`",
-        )
+        invalid("hostname", text, "use a name such as `app.example.com`")
     }
 }
 
@@ -268,7 +263,7 @@ pub(crate) fn service(text: &str) -> Result<String, Wrong> {
         let problem = format!("expected a DNS name, found IP address `{}`", shown(text));
         return wrong(problem, "move it to `cluster.seeds` (--seed)");
     }
-    seed(text).or_else(|_| wrong(format!("invalid DNS name and port `{}`", shown(text)), remedy))
+    seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
 }
 
 /// Reads the name of a file.
@@ -291,12 +286,9 @@ pub(crate) fn secret_text(text: &str) -> Result<String, Wrong> {
 pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, Wrong> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
     let network = address.or_else(|_| text.parse());
-    network.map(canonical).or_else(|_| {
-        wrong(
-            format!("invalid CIDR range `{}`", shown(text)),
-            "use ADDRESS/BITS, such as `10.0.0.0/8`",
-        )
-    })
+    network
+        .map(canonical)
+        .or_else(|_| invalid("CIDR range", text, "use ADDRESS/BITS, such as `10.0.0.0/8`"))
 }
 
 /// An IPv4-mapped IPv6 network is the IPv4 one (RFC 4291 section 2.5.5.2).
@@ -344,8 +336,9 @@ pub(crate) fn log_filter(text: &str) -> Result<String, Wrong> {
         .split(',')
         .all(|part| part.is_empty() || is_log_directive(part))
     {
-        return wrong(
-            format!("invalid log filter `{}`", shown(text)),
+        return invalid(
+            "log filter",
+            text,
             "use a level or per-target levels, such as `info` or `info,weir=debug`",
         );
     }

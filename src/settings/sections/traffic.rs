@@ -11,10 +11,14 @@ use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
 use super::rules::rule;
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
+use super::{routes, rules};
 use crate::diagnostics::error::{Origin, Report};
 use crate::maxima;
+use crate::model::extensions::Extensions;
 use crate::model::replication::BoundedConfig;
+use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
+use crate::model::rules::definition::RuleDefinition;
 use crate::model::server::DnsConfig;
 use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::upstream::UpstreamConfig;
@@ -28,12 +32,12 @@ pub(crate) struct Traffic {
     pub(crate) consumers: Vec<Consumer>,
     pub(crate) exempt: Vec<Who>,
     pub(crate) deny: Vec<Who>,
-    pub(crate) rules: Vec<crate::model::rules::definition::RuleDefinition>,
+    pub(crate) rules: Vec<RuleDefinition>,
     pub(crate) dns: DnsConfig,
     pub(crate) upstreams: Vec<UpstreamConfig>,
     pub(crate) routing: RoutingConfig,
     pub(crate) routes: Vec<RouteConfig>,
-    pub(crate) extensions: crate::model::extensions::Extensions,
+    pub(crate) extensions: Extensions,
 }
 
 /// Reads all of them, then checks that each name referred to exists, and that no rule is in vain. Rules are decided by
@@ -42,7 +46,7 @@ pub(crate) fn read(
     root: &mut Section<'_>,
     mut names: Names,
     modes: (SyncMode, &BoundedConfig),
-    everywhere: super::rules::selectors::Everywhere,
+    everywhere: rules::selectors::Everywhere,
     may_forward_nothing: bool,
     surroundings: &Surroundings,
     report: &Report,
@@ -50,8 +54,8 @@ pub(crate) fn read(
     let (consumer_groups, consumers) = consumer::read(root, &mut names, report);
     let dns = dns::read(root);
     dns.check(&root.at, report);
-    let routing = super::routes::reader::routing(root);
-    let all_routes = super::routes::reader::all_routes(root, &mut names, routing, report);
+    let routing = routes::reader::routing(root);
+    let all_routes = routes::reader::all_routes(root, &mut names, routing, report);
     let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS);
     let route_sections = root.sections_up_to("routes", maxima::ROUTES);
     let (upstreams_written, routes_written) = (upstream_sections.len(), route_sections.len());
@@ -102,14 +106,14 @@ pub(crate) fn read(
         .flat_map(|section| rule::read(section, &mut names, modes, report))
         .collect();
     names.want_all(everywhere.exempt.iter().chain(&everywhere.deny));
-    super::rules::reachability::check_reach(
+    rules::reachability::check_reach(
         &written,
         (&routes, &names.extensions),
         &everywhere,
         root.is_section("ratelimit"),
         report,
     );
-    super::routes::conflicts::report_ambiguous(&routes, &at, |name| names.routes.get(name), report);
+    routes::conflicts::report_ambiguous(&routes, &at, |name| names.routes.get(name), report);
     names.report_unknown(report);
     let values = |named: Vec<Found<Who>>| named.into_iter().map(|found| found.value).collect();
     Traffic {
@@ -162,8 +166,8 @@ pub(super) fn route(
         }
     }
     let idle = section.optional(&IDLE_TIMEOUT);
-    let llm = crate::model::routes::llm::LlmConfig::read(&mut section, &mut names.upstreams_wanted, report);
-    let route = super::routes::reader::read(
+    let llm = LlmConfig::read(&mut section, &mut names.upstreams_wanted, report);
+    let route = routes::reader::read(
         section,
         name,
         common,
@@ -179,7 +183,7 @@ pub(super) fn route(
     if let Some(idle) = idle.or(override_defaults(&mut route.action, &names.upstream_timeouts)) {
         names.extensions.idle_timeouts.insert(route.name.clone(), idle);
     }
-    super::routes::passthrough::check_passthrough(&route, &passthrough, report);
+    routes::passthrough::check_passthrough(&route, &passthrough, report);
     if llm.is_some() && route.terms.tls_passthrough {
         report.wrong(
             &passthrough,

@@ -23,6 +23,11 @@ pub(crate) fn wrong<T>(problem: impl Into<String>, remedy: impl Into<String>) ->
     })
 }
 
+/// Returns the error that `text` is not a valid `kind`.
+pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> Result<T, Wrong> {
+    wrong(format!("invalid {kind} `{}`", shown(text)), remedy)
+}
+
 /// `text` fit for a message: short, and without what would garble a terminal.
 pub fn shown(text: &str) -> String {
     const CHARS_MAX: usize = 80;
@@ -45,8 +50,9 @@ pub fn shown(text: &str) -> String {
 pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, Wrong> {
     move |text| {
         let Ok(value) = humantime::parse_duration(text) else {
-            return wrong(
-                format!("invalid duration `{}`", shown(text)),
+            return invalid(
+                "duration",
+                text,
                 "use a number and a unit, such as `100ms`, `2s` or `1m`",
             );
         };
@@ -67,7 +73,7 @@ where
     move |text| {
         let digits = text.replace('_', "");
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return wrong(format!("invalid integer `{}`", shown(text)), "");
+            return invalid("integer", text, "");
         }
         let value = digits
             .parse::<u64>()
@@ -85,7 +91,7 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, W
     move |text| {
         let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let unit = text[number.len()..].to_ascii_lowercase();
-        let invalid = |remedy| wrong(format!("invalid size `{}`", shown(text)), remedy);
+        let invalid_size = |remedy| invalid("size", text, remedy);
         let mut letters = unit.chars();
         let power = letters.next().and_then(|prefix| "kmgt".find(prefix));
         let factor: u128 = match (power, letters.as_str()) {
@@ -93,14 +99,14 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, W
             (Some(power), "b") => [1_000, 1_000_000, 1_000_000_000, 1_000_000_000_000][power],
             (Some(power), "i" | "ib") => 1 << (10 * (power + 1)),
             // nginx reads `10m` as 10 MiB; Kubernetes reads `10M` as 10 MB and `10m` as 0.01.
-            (Some(_), "") => return invalid("the unit is ambiguous: use one such as `MB` or `MiB`"),
-            _ => return invalid(SIZE_REMEDY),
+            (Some(_), "") => return invalid_size("the unit is ambiguous: use one such as `MB` or `MiB`"),
+            _ => return invalid_size(SIZE_REMEDY),
         };
         let number = number.trim_end().replace('_', "");
         let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
         let digits = [whole, fraction].concat();
         if whole.is_empty() || fraction.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return invalid(SIZE_REMEDY);
+            return invalid_size(SIZE_REMEDY);
         }
         let divisor = fraction.bytes().fold(1, |divisor, _| divisor * 10);
         let scaled = digits
@@ -108,7 +114,7 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, W
             .ok()
             .and_then(|digits| digits.checked_mul(factor));
         if factor == 1 && scaled.is_some_and(|scaled| scaled % divisor != 0) {
-            return invalid(SIZE_REMEDY);
+            return invalid_size(SIZE_REMEDY);
         }
         match scaled.and_then(|scaled| u64::try_from(scaled / divisor).ok()) {
             Some(bytes) if range.contains(&bytes) => Ok(bytes),
@@ -123,7 +129,7 @@ const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `5
 pub(crate) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, Wrong> {
     move |text| {
         let Ok(value) = text.parse::<f64>() else {
-            return wrong(format!("invalid number `{}`", shown(text)), "");
+            return invalid("number", text, "");
         };
         let scaled = (value * 1000.0).round();
         let (low, high) = (f64::from(*permille.start()), f64::from(*permille.end()));
@@ -175,8 +181,7 @@ pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, Wrong> {
         return Ok(address);
     }
     let remedy = "use ADDRESS:PORT, such as `127.0.0.1:8000` or `[::1]:8000`";
-    text.parse()
-        .or_else(|_| wrong(format!("invalid socket address `{}`", shown(text)), remedy))
+    text.parse().or_else(|_| invalid("socket address", text, remedy))
 }
 
 /// Longest name of a rule, a route or an upstream: that of an object of Kubernetes (253), its namespace (63), and what tells
@@ -189,8 +194,9 @@ pub(crate) fn plain_name(text: &str) -> Result<String, Wrong> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
     } else {
-        wrong(
-            format!("invalid name `{}`", shown(text)),
+        invalid(
+            "name",
+            text,
             format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
         )
     }

@@ -1,6 +1,6 @@
 //! The settings of a route to an LLM API.
 
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -23,8 +23,9 @@ impl LlmConfig {
 /// Validates the name of a model, which can end in `*`.
 pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
     if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
-        return wrong(
-            format!("invalid model `{}`", shown(text)),
+        return invalid(
+            "model",
+            text,
             "write its name, or the start of its name followed by `*`",
         );
     }

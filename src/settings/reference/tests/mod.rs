@@ -129,7 +129,7 @@ fn known_to_readers(path: &str) -> BTreeSet<String> {
     let place = put(&mut document, &join(path, UNKNOWN), json!("x"));
     let said = complaints(&document, &place).concat();
     let (_, keys) = said.split_once("valid keys are ").unwrap_or_else(|| {
-        panic!("no reader opens `{path}`, which src/settings/config/settings has as a section: {said:?}")
+        panic!("no reader opens `{path}`, which src/settings/sections has as a section: {said:?}")
     });
     keys.split(", ").map(str::to_owned).collect()
 }
@@ -143,14 +143,14 @@ fn the_reference_has_the_keys_that_the_readers_ask_for() {
         for key in read.difference(&described) {
             differences.push(format!(
                 "`{}` is read and has no reference: add `key(\"{key}\", …)` to the section `{}` in \
-                 src/settings/config/settings, then run scripts/reference",
+                 src/settings/sections, then run scripts/reference",
                 join(&path, key),
                 section.name
             ));
         }
         for key in described.difference(&read) {
             differences.push(format!(
-                "no reader asks for `{}`: remove it from the section `{}` in src/settings/config/settings",
+                "no reader asks for `{}`: remove it from the section `{}` in src/settings/sections",
                 join(&path, key),
                 section.name
             ));

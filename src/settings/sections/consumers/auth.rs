@@ -9,7 +9,7 @@ use crate::diagnostics::error::{Report, did_you_mean};
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::text::format::{text, text_or};
-use crate::text::scalars::{Wrong, shown, word, wrong};
+use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
 use weir_auth::{AuthConfig, Source, TokenTerms, TokenTimes};
 use weir_rules::{RuleError, Who};
 
@@ -136,8 +136,9 @@ fn on_or_off(text: &str) -> Result<bool, Wrong> {
     match word(text) {
         "on" => Ok(true),
         "off" => Ok(false),
-        _ => wrong(
-            format!("invalid value `{}`", shown(text)),
+        _ => invalid(
+            "value",
+            text,
             "use `on`, `off` or a section such as `from: bearer`",
         ),
     }

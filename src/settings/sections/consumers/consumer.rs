@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
+use super::{api_keys, issuers};
 use crate::diagnostics::error::Report;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Found, Section};
@@ -67,7 +68,7 @@ fn consumer(
             names.groups.insert(group.value.clone(), cited(&group.at));
         }
     }
-    let keys = super::api_keys::read(&mut section, &mut names.extensions.key_expiries);
+    let keys = api_keys::read(&mut section, &mut names.extensions.key_expiries);
     let mut all: Vec<(CredentialKind, Found<CredentialHash>)> =
         keys.into_iter().map(|key| (CredentialKind::Key, key)).collect();
     let mut basic = section.section("basic");
@@ -80,7 +81,7 @@ fn consumer(
         all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));
     }
     basic.finish();
-    let issuers = super::issuers::read(&mut section, &mut taken.issuers, report);
+    let issuers = issuers::read(&mut section, &mut taken.issuers, report);
     section.finish();
     let mut held = Vec::new();
     for (kind, hash) in all {
@@ -130,8 +131,8 @@ fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
         "id": consumer.id,
         "custom_id": consumer.custom_id,
         "groups": consumer.groups,
-        "keys": super::api_keys::to_json(consumer, expiries),
+        "keys": api_keys::to_json(consumer, expiries),
         "basic": basic.collect::<Map<_, _>>(),
-        "tokens": super::issuers::to_json(&consumer.issuers),
+        "tokens": issuers::to_json(&consumer.issuers),
     })
 }

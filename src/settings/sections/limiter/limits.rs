@@ -10,7 +10,9 @@ use crate::schema::forms::WHO;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
+use crate::sections::rules::json::listed;
 use crate::sections::rules::selectors::Everywhere;
+use crate::sections::rules::selectors::everywhere;
 use crate::sections::syntax::{overflow, rule_text};
 use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
 
@@ -94,10 +96,10 @@ pub(crate) static LIMITS: Settings = section(
         NAME_BYTES.key,
         key("exempt", List(&Text(&WHO)))
             .means("Clients [exempt](limits.md#exemptions) from all rules.")
-            .value(|config| crate::sections::rules::json::listed(&config.limits.exempt)),
+            .value(|config| listed(&config.limits.exempt)),
         key("deny", List(&Text(&WHO)))
             .means("Clients rejected with 403 on all routes.")
-            .value(|config| crate::sections::rules::json::listed(&config.limits.deny)),
+            .value(|config| listed(&config.limits.deny)),
     ],
 );
 
@@ -122,7 +124,7 @@ pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Ev
         deny: Vec::new(),
         rules: Vec::new(),
     };
-    let everywhere = crate::sections::rules::selectors::everywhere(&mut section, report);
+    let everywhere = everywhere(&mut section, report);
     let is_written = section.has("max_keys");
     section.finish();
     (limits, everywhere, TableSizeOrigin { is_written })

@@ -209,7 +209,7 @@ impl Extensions {
             json["llm"] = llm.to_json();
         }
         if self.is_quota_route(route) {
-            json["respond"] = serde_json::json!({"quota": true});
+            json["respond"] = json!({"quota": true});
         }
         json
     }

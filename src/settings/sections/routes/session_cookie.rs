@@ -3,7 +3,7 @@
 use super::values::{header_name, header_value};
 use crate::model::routes::policies::SessionCookie;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid};
 
 impl SessionCookie {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
@@ -23,6 +23,6 @@ impl SessionCookie {
 pub(crate) fn name(text: &str) -> Result<String, Wrong> {
     match header_name(text) {
         Ok(_) => Ok(text.to_owned()),
-        Err(_) => wrong(format!("invalid cookie name `{}`", shown(text)), ""),
+        Err(_) => invalid("cookie name", text, ""),
     }
 }

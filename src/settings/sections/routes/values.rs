@@ -11,7 +11,7 @@ use crate::model::routes::route::{HostMatch, UrlScheme};
 use crate::model::routes::template::Template;
 use crate::request::path::{EscapedSlashes, PathError, normalize};
 use crate::sections::syntax::{is_host_name, plain_path};
-use crate::text::scalars::{Wrong, integer, shown, wrong};
+use crate::text::scalars::{Wrong, integer, invalid, shown, wrong};
 
 /// Longest name or value of a header field or query parameter.
 const VALUE_BYTES_MAX: usize = 4096;
@@ -69,8 +69,9 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, Wrong> {
     if is_host_name(&host) || bare.is_some_and(|bare| bare.parse::<Ipv6Addr>().is_ok()) {
         return Ok(HostMatch::Exact(host.trim_end_matches('.').to_owned()));
     }
-    wrong(
-        format!("invalid host `{}`", shown(text)),
+    invalid(
+        "host",
+        text,
         "use a name without scheme or port, such as `example.com` or `*.example.com`",
     )
 }
@@ -88,14 +89,6 @@ pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<St
     move |text| {
         let path = plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
         normal_path(if path.is_empty() { "/" } else { &path }, slashes)
-    }
-}
-
-/// Reads how a path begins, which may end within a segment.
-pub(crate) fn path_start(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
-    move |text| {
-        plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
-        normal_path(text, slashes)
     }
 }
 
@@ -195,7 +188,7 @@ pub(crate) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
     let name = HeaderName::from_bytes(text.as_bytes()).ok();
     match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
         Some(name) => Ok(name),
-        None => wrong(format!("invalid header name `{}`", shown(text)), ""),
+        None => invalid("header name", text, ""),
     }
 }
 
@@ -256,23 +249,20 @@ pub(crate) fn compared_text(text: &str) -> Result<String, Wrong> {
 pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, Wrong> {
     match text {
         "301" | "302" | "303" | "307" | "308" => status(text),
-        _ => wrong(
-            format!("invalid redirect status `{}`", shown(text)),
-            "use 301, 302, 303, 307 or 308",
-        ),
+        _ => invalid("redirect status", text, "use 301, 302, 303, 307 or 308"),
     }
 }
 
 /// Reads the status of a final response.
 pub(crate) fn status(text: &str) -> Result<StatusCode, Wrong> {
     let number = integer(200..=599_u16)(text)?;
-    StatusCode::from_u16(number).or_else(|_| wrong(format!("invalid status code `{}`", shown(text)), ""))
+    StatusCode::from_u16(number).or_else(|_| invalid("status code", text, ""))
 }
 
 /// Reads the status of an error.
 pub(crate) fn error_status(text: &str) -> Result<StatusCode, Wrong> {
-    let number = integer(400..=599_u16)(text)?;
-    StatusCode::from_u16(number).or_else(|_| wrong(format!("invalid status code `{}`", shown(text)), ""))
+    integer(400..=599_u16)(text)?;
+    status(text)
 }
 
 /// Reads words for a client, in one line.
@@ -332,8 +322,9 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, Wrong> {
 pub(crate) fn redirect_host(text: &str) -> Result<String, Wrong> {
     match host_match(text) {
         Ok(HostMatch::Exact(host)) => Ok(host),
-        _ => wrong(
-            format!("invalid host `{}`", shown(text)),
+        _ => invalid(
+            "host",
+            text,
             "use a name without scheme or port, such as `example.com`",
         ),
     }
@@ -352,10 +343,7 @@ pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, Wrong> {
     };
     match authority.filter(plain).map(|_| HeaderValue::from_str(text)) {
         Some(Ok(value)) => Ok(value),
-        _ => wrong(
-            format!("invalid host `{}`", shown(text)),
-            "use HOST or HOST:PORT, such as `app.internal`",
-        ),
+        _ => invalid("host", text, "use HOST or HOST:PORT, such as `app.internal`"),
     }
 }
 

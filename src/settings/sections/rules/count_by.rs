@@ -4,7 +4,7 @@ use super::settings as keys;
 use crate::diagnostics::error::{Report, did_you_mean};
 use crate::schema::section_reader::Section;
 use crate::sections::syntax::count_by;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid, shown};
 use crate::tree::Node;
 use weir_rules::{CountBy, Missing};
 
@@ -72,7 +72,7 @@ fn missing(text: &str) -> Result<Missing, Wrong> {
             if remedy.is_empty() {
                 remedy = "use `ip`, `skip` or `deny`".to_owned();
             }
-            wrong(format!("invalid action `{}`", shown(text)), remedy)
+            invalid("action", text, remedy)
         }
     }
 }

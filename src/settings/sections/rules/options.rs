@@ -62,7 +62,7 @@ pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
     json["hits"] = hits::to_json(rule.hits, &options.hits);
     let said = json!({
         "algorithm": Some(options.algorithm).filter(|algorithm| *algorithm != Algorithm::Fixed).map(|algorithm| algorithm.to_string()),
-        "shadow": Some(true).filter(|_| options.shadow),
+        "shadow": options.shadow.then_some(true),
         "denied": denied::to_json(&options.denied),
         "headers": options.headers.map(|style| style.to_string()),
         "overflow": options.fails.overflow,

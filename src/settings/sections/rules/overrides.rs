@@ -12,7 +12,7 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, unique_name};
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid};
 use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
 /// What takes the place of a rule for some.
@@ -104,9 +104,6 @@ fn counters(text: &str) -> Result<bool, Wrong> {
     match text {
         "shared" => Ok(true),
         "separate" => Ok(false),
-        _ => wrong(
-            format!("invalid value `{}`", shown(text)),
-            "use `shared` or `separate`",
-        ),
+        _ => invalid("value", text, "use `shared` or `separate`"),
     }
 }

@@ -1,6 +1,7 @@
 //! Reads one rule with its scope and tiers. Optional settings have their defaults in [`Rule::new`].
 
 use super::positions::{Places, Written};
+use super::{count_by, hits, options, overrides, selectors, token_costs, windows};
 use crate::diagnostics::error::Report;
 use crate::maxima;
 use crate::model::replication::BoundedConfig;
@@ -19,25 +20,25 @@ pub(crate) fn read(
     report: &Report,
 ) -> Vec<Written> {
     let name = unique_name(&mut section, &mut names.rules, report);
-    let by = super::count_by::read(&mut section, report);
+    let by = count_by::read(&mut section, report);
     let scope = read_scope(&mut section, names, report);
-    let whom = super::selectors::read(&mut section, names, report);
+    let whom = selectors::read(&mut section, names, report);
 
     let mode = section.optional_value("mode", sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
-    let counts_money = super::token_costs::counts_money(&section);
-    let windows = super::windows::read(&mut section, modes, counts_money, report);
-    let hits = super::hits::read(&mut section, counts_money, report);
+    let counts_money = token_costs::counts_money(&section);
+    let windows = windows::read(&mut section, modes, counts_money, report);
+    let hits = hits::read(&mut section, counts_money, report);
     let (reports, report_period) = section.value_or("report", reported, (false, None));
     hits.check(windows.as_deref().unwrap_or_default(), report);
-    let options = super::options::read(&mut section, modes.0, hits.sources.clone());
-    super::options::check_limits(
+    let options = options::read(&mut section, modes.0, hits.sources.clone());
+    options::check_limits(
         &section,
         (&options, hits.all),
         windows.as_deref().unwrap_or_default(),
     );
 
-    let overrides = super::overrides::read(&mut section, names, (modes, &hits), report);
+    let overrides = overrides::read(&mut section, names, (modes, &hits), report);
     let places = Places::of(&section);
     section.finish();
     let Some((name, windows)) = name.zip(windows) else {
@@ -46,9 +47,9 @@ pub(crate) fn read(
     let hits_by_route = hits.route_costs(&scope, names, report);
     let rule = Rule {
         scope,
-        only: super::selectors::released(&whom.only),
-        exempt: super::selectors::released(&whom.exempt),
-        deny: super::selectors::released(&whom.deny),
+        only: selectors::released(&whom.only),
+        exempt: selectors::released(&whom.exempt),
+        deny: selectors::released(&whom.deny),
         one_of: whom.one_of,
         count_by: by.count_by,
         missing: by.missing,

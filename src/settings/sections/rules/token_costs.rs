@@ -9,7 +9,7 @@ use super::settings::PRICE_MAX;
 use crate::diagnostics::error::Report;
 use crate::model::routes::llm::model_pattern;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, shown, word, wrong};
+use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
 use weir_rules::{Money, Price, RuleError, TokenCost};
 
 /// More than the largest providers offer.
@@ -125,8 +125,9 @@ fn price(text: &str) -> Result<u64, Wrong> {
     let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
     match millionths.filter(|millionths| Some(in_currency(*millionths)) == number) {
         Some(millionths) => Ok(millionths),
-        None => wrong(
-            format!("invalid price `{}`", shown(text)),
+        None => invalid(
+            "price",
+            text,
             format!(
                 "write the price of a million tokens as a number from 0 to {PRICE_MAX} with up to 6 decimal places, such as `2.5`"
             ),

@@ -15,7 +15,7 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, ByName, Keys, List, Text, Words};
 use crate::sections::syntax::{network, path};
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid, wrong};
 
 /// Longest value of a label, and longest name of a namespace.
 const LABEL_BYTES_MAX: usize = 63;
@@ -261,7 +261,7 @@ fn word_of(text: &str, words: &[&str]) -> Result<String, Wrong> {
     if remedy.is_empty() {
         remedy = format!("use {}", words.join(" or "));
     }
-    wrong(format!("invalid value `{}`", shown(text)), remedy)
+    invalid("value", text, remedy)
 }
 
 /// Whether `text` is made of letters, digits and what `others` has, and begins and ends with a letter or digit.
@@ -278,7 +278,7 @@ fn label(text: &str) -> Result<String, Wrong> {
     }
     let remedy =
         "use at most 63 letters, digits, `-`, `_` or `.`, starting and ending with a letter or digit";
-    wrong(format!("invalid label value `{}`", shown(text)), remedy)
+    invalid("label value", text, remedy)
 }
 
 /// The key of a label or annotation: a name, before which a domain may stand.
@@ -289,7 +289,7 @@ fn label_key(text: &str) -> Result<String, Wrong> {
         return Ok(text.to_owned());
     }
     let remedy = "use NAME or DOMAIN/NAME, such as `app.kubernetes.io/name`";
-    wrong(format!("invalid label key `{}`", shown(text)), remedy)
+    invalid("label key", text, remedy)
 }
 
 /// An annotation or label key, or the start of one before a `*`.
@@ -301,7 +301,7 @@ fn key_pattern(text: &str) -> Result<String, Wrong> {
         return Ok(text.to_owned());
     }
     let remedy = "use a key or its start, such as `external-dns.alpha.kubernetes.io/*`";
-    wrong(format!("invalid key `{}`", shown(text)), remedy)
+    invalid("key", text, remedy)
 }
 
 fn shared_host(text: &str) -> Result<String, Wrong> {
@@ -311,10 +311,7 @@ fn shared_host(text: &str) -> Result<String, Wrong> {
     if text == "*" || (name.len() <= 253 && !is_address && name.split('.').all(is_label)) {
         return Ok(text.to_owned());
     }
-    wrong(
-        format!("invalid host `{}`", shown(text)),
-        "use NAME, `*.NAME` or `*`",
-    )
+    invalid("host", text, "use NAME, `*.NAME` or `*`")
 }
 
 fn namespace(text: &str) -> Result<String, Wrong> {
@@ -323,17 +320,14 @@ fn namespace(text: &str) -> Result<String, Wrong> {
         return Ok(text.to_owned());
     }
     let remedy = "use at most 63 lowercase letters, digits or `-`";
-    wrong(format!("invalid namespace `{}`", shown(text)), remedy)
+    invalid("namespace", text, remedy)
 }
 
 fn object(text: &str) -> Result<String, Wrong> {
     let is_name = |name: &str| name.len() <= 253 && is_word(name, b"-.") && name == name.to_ascii_lowercase();
     match text.split_once('/') {
         Some((space, name)) if namespace(space).is_ok() && is_name(name) => Ok(text.to_owned()),
-        _ => wrong(
-            format!("invalid object reference `{}`", shown(text)),
-            "use NAMESPACE/NAME",
-        ),
+        _ => invalid("object reference", text, "use NAMESPACE/NAME"),
     }
 }
 
@@ -346,7 +340,7 @@ pub(crate) fn controller(text: &str) -> Result<String, Wrong> {
         return Ok(text.to_owned());
     }
     let remedy = "use DOMAIN/PATH, such as `example.com/gateway`";
-    wrong(format!("invalid controller name `{}`", shown(text)), remedy)
+    invalid("controller name", text, remedy)
 }
 
 fn annotation(text: &str) -> Result<String, Wrong> {

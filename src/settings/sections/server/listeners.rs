@@ -14,7 +14,7 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Either, Keys, List, ListOfKeys, Text, Words};
 use crate::sections::names::note_name;
 use crate::sections::syntax::{is_host_name, pem};
-use crate::text::scalars::{Wrong, shown, socket_addr, wrong};
+use crate::text::scalars::{Wrong, invalid, shown, socket_addr, wrong};
 
 /// Longest name: that of a host, so that names can be made of such.
 const NAME_BYTES_MAX: usize = 253;
@@ -182,8 +182,9 @@ pub(crate) fn listener_name(text: &str) -> Result<String, Wrong> {
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
     } else {
-        wrong(
-            format!("invalid listener name `{}`", shown(text)),
+        invalid(
+            "listener name",
+            text,
             format!("use 1 to {NAME_BYTES_MAX} letters, digits, `-`, `_` or `.`"),
         )
     }
@@ -277,8 +278,9 @@ fn certificate_host(text: &str) -> Result<String, Wrong> {
     if is_host_name(name) && !name.ends_with('.') {
         Ok(host)
     } else {
-        wrong(
-            format!("invalid host `{}`", shown(text)),
+        invalid(
+            "host",
+            text,
             "use a name such as `example.com` or `*.example.com`",
         )
     }
@@ -304,10 +306,7 @@ pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
             if remedy.is_empty() {
                 remedy = "use `required` or `optional`".to_owned();
             }
-            wrong(
-                format!("invalid client authentication mode `{}`", shown(text)),
-                remedy,
-            )
+            invalid("client authentication mode", text, remedy)
         }
     }
 }

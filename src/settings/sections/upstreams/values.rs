@@ -5,7 +5,7 @@ use http::StatusCode;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::load_balancing::{Balance, NoBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{Wrong, invalid, shown, wrong};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
     ("http1", UpstreamProtocol::Http1),
@@ -25,8 +25,9 @@ pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, Wrong> {
     }
     match failure_status(text) {
         Ok(status) => Ok(RetryCause::Status(status)),
-        Err(_) => wrong(
-            format!("invalid retry condition `{}`", shown(text)),
+        Err(_) => invalid(
+            "retry condition",
+            text,
             "use `reset`, 429, or a status from 500 to 599",
         ),
     }
@@ -51,8 +52,9 @@ pub(crate) fn status_range(text: &str) -> Result<StatusRange, Wrong> {
     let status = |text: &str| text.trim().parse::<u16>().ok().filter(|s| (200..600).contains(s));
     match (status(first), status(last)) {
         (Some(first), Some(last)) if first <= last => Ok(StatusRange { first, last }),
-        _ => wrong(
-            format!("invalid status range `{}`", shown(text)),
+        _ => invalid(
+            "status range",
+            text,
             "use a status from 200 to 599, or a range such as `200-299`",
         ),
     }

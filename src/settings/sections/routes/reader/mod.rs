@@ -15,8 +15,8 @@ use std::hash::Hash;
 
 use super::settings as keys;
 use super::values::{
-    compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, path_start,
-    pattern, scheme, value_pattern,
+    compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, pattern,
+    scheme, value_pattern,
 };
 use crate::diagnostics::error::{At, Report};
 use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
@@ -177,7 +177,7 @@ impl Reader<'_> {
         let slashes = self.routing.escaped_slashes;
         let exact = section.value("path", exact_path(slashes));
         let prefix = section.value("path_prefix", path_prefix(slashes));
-        let start = section.value("path_starts_with", path_start(slashes));
+        let start = section.value("path_starts_with", exact_path(slashes));
         let regex = section.value("path_regex", pattern);
         self.at_most_one(section, &PATHS, "a match");
         let methods = section.values("methods", method);
