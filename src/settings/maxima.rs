@@ -24,5 +24,5 @@ pub const LISTENER_MATCHES: usize = 1_000_000;
 /// Different regular expressions. Equal ones share their compiled form.
 pub const PATTERNS: usize = 16_384;
 
-/// Those of them that are [large](crate::model::routes::pattern::Pattern::is_large).
+/// Those of them that are [large](crate::Pattern::is_large).
 pub const LARGE_PATTERNS: usize = 2_048;

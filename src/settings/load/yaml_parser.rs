@@ -60,13 +60,13 @@ pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Doc
     let mut builder = Builder::new(name);
     let mut budget = Budget::new(bounds);
     if let Err(exceeded) = budget.begin(text) {
-        return Err(ConfigError::new(builder.origin(1, 1), &exceeded.to_string(), ""));
+        return Err(ConfigError::new(builder.origin(1, 1), exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
         let (event, span) = next.map_err(|error| builder.syntax_error(&error, text))?;
         let origin = builder.origin_of(span.start);
         if let Err(exceeded) = budget.count(&event) {
-            return Err(ConfigError::new(origin, &exceeded.to_string(), ""));
+            return Err(ConfigError::new(origin, exceeded.to_string(), ""));
         }
         builder.event(event, origin)?;
     }

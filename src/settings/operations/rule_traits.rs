@@ -7,7 +7,7 @@ use weir_auth::{Source, TokenPlace};
 use weir_rules::{CountBy, RuleTraits, TraitsByRule, family_name};
 
 impl Config {
-    /// Derives the limiter's view of the settings that [`Rule`] lacks. Rules with only defaults are left out.
+    /// Derives the limiter's view of the settings that [`Rule`](weir_rules::Rule) lacks. Rules with only defaults are left out.
     #[must_use]
     pub fn rule_traits(&self) -> TraitsByRule {
         let rules = &self.limits.rules;

@@ -1,4 +1,4 @@
-//! The syntax of references to variables and files. `reference/secrets.rs` tries them in every secret setting.
+//! The syntax of references to variables and files. `reference/tests/secrets.rs` tries them in every secret setting.
 
 use std::io;
 use std::os::unix::ffi::OsStringExt as _;

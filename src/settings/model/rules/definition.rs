@@ -1,6 +1,6 @@
 //! The internal form of a rule, with all its settings.
 //!
-//! To add a setting, add a field to [`RuleDefinition`], read it in `rules::read`, and write it in `text::add_newer_settings`. Tiers
+//! To add a setting, add a field to [`RuleDefinition`], read it in `sections::rules::rule`, and write it in `sections::rules::json`. Tiers
 //! inherit it, and the digest, `/v1/config` and the validation of runtime changes follow.
 
 use std::collections::BTreeMap;
