@@ -82,7 +82,7 @@ impl DomainConfig {
 }
 
 impl Config {
-    /// Starts the names of the hidden rules of [`Config::limiter_rules`](crate::Config::limiter_rules). No configured rule can have such a name.
+    /// Starts the names of the hidden rules of [`Config::limiter_rules`]. No configured rule can have such a name.
     #[doc(hidden)]
     pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
 
