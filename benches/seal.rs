@@ -5,8 +5,8 @@
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use weir_cluster::keyring::{GossipKey, Keyring};
-use weir_cluster::seal::Envelope;
+use weir_cluster::crypto::keyring::{GossipKey, Keyring};
+use weir_cluster::crypto::seal::Envelope;
 
 #[path = "support/cpu_time.rs"]
 mod cpu_time;

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use weir_cluster::fragment;
-use weir_cluster::keyring::Keyring;
-use weir_cluster::seal::Envelope;
+use weir_cluster::crypto::keyring::Keyring;
+use weir_cluster::crypto::seal::Envelope;
+use weir_cluster::transport::fragment;
 use weir_core::bounded::{Membership, ShareTable};
 use weir_core::limit::Significance;
 use weir_core::limit::{Charge, CountBy, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis};

@@ -32,8 +32,8 @@ pub mod config {
     pub use crate::compat::config::{Config, LimitsConfig};
     pub use crate::compat::settings::Settings;
     #[doc(hidden)]
-    pub use weir_settings::config::refused_header;
-    pub use weir_settings::config::{
+    pub use weir_config::refused_header;
+    pub use weir_config::{
         AccessLogConfig, AccessLogFormat, AccessLogPath, AdminConfig, AgentPattern, Argument, ArgumentValues,
         Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes,
         Circumstances, ClientAuth, ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError,
@@ -79,7 +79,7 @@ pub mod admin {
     }
 
     pub mod burst_protection {
-        pub use weir_io::problem::Degradation;
+        pub use weir_telemetry::problem::Degradation;
     }
 
     pub mod metrics {
@@ -233,18 +233,18 @@ pub mod cluster {
     };
 
     pub mod fragment {
-        pub use weir_cluster::fragment::{
+        pub use weir_cluster::transport::fragment::{
             Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, Header, MESSAGE_BYTES_MAX,
             Reassembly, TooLong, parse, split,
         };
     }
 
     pub mod keyring {
-        pub use weir_cluster::keyring::{GossipKey, Keyring, KeyringError};
+        pub use weir_cluster::crypto::keyring::{GossipKey, Keyring, KeyringError};
     }
 
     pub mod seal {
-        pub use weir_cluster::seal::{Envelope, OpenError};
+        pub use weir_cluster::crypto::seal::{Envelope, OpenError};
     }
 
     pub mod snapshot {
@@ -255,7 +255,7 @@ pub mod cluster {
 
 #[doc(hidden)]
 pub mod consumers {
-    pub use weir_settings::consumers::{
+    pub use weir_auth::{
         Access, AuthConfig, CREDENTIAL_BYTES_MAX, Caller, Callers, Claims, Consumer, Credential,
         CredentialHash, CredentialKind, Directory, DiscoveryError, FIELDS, FetchOptions, HtpasswdError,
         HtpasswdUser, Issuer, KeysUrl, Known, NoHash, NoKey, NoKeys, NoKeysUrl, NoSource, Presentation,
@@ -298,7 +298,7 @@ pub mod limit {
 
 #[doc(hidden)]
 pub mod path {
-    pub use weir_settings::path::{
+    pub use weir_config::request::path::{
         EscapedSlashes, PathError, RequestPath, Written, below, normalize, rooted,
     };
 }
@@ -339,13 +339,13 @@ pub mod proxy {
 #[doc(hidden)]
 pub mod ratelimit {
     pub use crate::compat::ratelimit::{Clients, RatelimitService};
-    pub use weir_ratelimit::{
+    pub use weir_ratelimit_service::{
         Api, CheckRequest, IsReady, LEASE_WAIT_MAX, Malformed, NoClient, Outcome, RatelimitMetrics,
         RatelimitSnapshot, identity_of,
     };
 
     pub mod messages {
-        pub use weir_ratelimit::messages::{
+        pub use weir_ratelimit_service::messages::{
             Code, DescriptorStatus, Duration, Entry, HeaderValue, HealthCheckRequest, HealthCheckResponse,
             RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, Serving,
             UInt64Value, Unit,
@@ -353,7 +353,7 @@ pub mod ratelimit {
     }
 
     pub mod standalone {
-        pub use weir_ratelimit::standalone::{
+        pub use weir_ratelimit_service::standalone::{
             Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone, Tree, Update,
             parse_for_fuzzing,
         };

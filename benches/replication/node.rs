@@ -7,9 +7,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use weir_cluster::{Cluster, ClusterHandle};
+use weir_config::Config;
 use weir_core::limit::{Limiter, UnixMillis};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_settings::config::Config;
 
 use super::load::{LOAD_POOL_TICKS, Load, SAMPLE_POOL};
 use super::memory::own_bytes;

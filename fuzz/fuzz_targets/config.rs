@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_settings::config::Config;
+use weir_config::Config;
 
 fuzz_target!(|text: &str| {
     match Config::from_yaml("w.yaml", text) {

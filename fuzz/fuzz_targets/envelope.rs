@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 use libfuzzer_sys::fuzz_target;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use weir_cluster::keyring::Keyring;
-use weir_cluster::seal::{Envelope, OpenError};
+use weir_cluster::crypto::keyring::Keyring;
+use weir_cluster::crypto::seal::{Envelope, OpenError};
 
 /// 32 bytes of 7, then 32 bytes of 8: the second only opens.
 const RING: &str =

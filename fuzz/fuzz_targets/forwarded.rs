@@ -9,8 +9,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 use libfuzzer_sys::fuzz_target;
+use weir_config::ClientIpHeader;
 use weir_proxy::client_ip::client_ip;
-use weir_settings::config::ClientIpHeader;
 
 fuzz_target!(|input: &[u8]| {
     let Some((choices, claims)) = input.split_first() else {

@@ -8,7 +8,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use weir_cluster::fragment::{Content, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX, Reassembly, parse, split};
+use weir_cluster::transport::fragment::{
+    Content, HEADER_BYTES_MAX, MESSAGE_BYTES_MAX, Reassembly, parse, split,
+};
 use weir_fuzz::{Counting, live_bytes};
 
 #[global_allocator]

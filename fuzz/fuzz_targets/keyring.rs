@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_cluster::keyring::{GossipKey, Keyring};
+use weir_cluster::crypto::keyring::{GossipKey, Keyring};
 
 fuzz_target!(|text: &str| {
     match Keyring::parse(text) {

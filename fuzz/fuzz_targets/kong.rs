@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use weir_config::{Config, Layer, SecretSources, Surroundings};
 use weir_kong::{Policies, convert};
-use weir_settings::config::{Config, Layer, SecretSources, Surroundings};
 
 fuzz_target!(|text: &str| {
     let Ok(conversion) = convert("kong.yml", text, Policies::Followed) else {

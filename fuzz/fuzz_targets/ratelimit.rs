@@ -6,8 +6,8 @@ use http::{HeaderMap, HeaderValue};
 use libfuzzer_sys::fuzz_target;
 use prost::Message as _;
 use weir_fuzz::{Counting, live_bytes};
-use weir_ratelimit::CheckRequest;
-use weir_ratelimit::messages::RateLimitRequest;
+use weir_ratelimit_service::CheckRequest;
+use weir_ratelimit_service::messages::RateLimitRequest;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -27,7 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
         let encoded = request.encode_to_vec();
         assert_eq!(RateLimitRequest::decode(&encoded[..]), Ok(request));
     }
-    weir_ratelimit::standalone::parse_for_fuzzing(bytes);
+    weir_ratelimit_service::standalone::parse_for_fuzzing(bytes);
     if let Err(why) = CheckRequest::from_json(bytes) {
         let _ = why.to_string();
     }

@@ -76,7 +76,7 @@ impl Admin {
     pub async fn stop(mut self, drain: Duration) {
         self.stop.send_replace(true);
         if tokio::time::timeout(drain, &mut self.task).await.is_err() {
-            weir_io::log::warn!("admin API drain timed out; aborting in-flight requests");
+            weir_telemetry::log::warn!("admin API drain timed out; aborting in-flight requests");
         }
     }
 }
@@ -116,7 +116,7 @@ async fn accept_loop(
                 Err(error) => {
                     // It goes on until something is closed, and is one thing to know.
                     if !std::mem::replace(&mut is_exhausted, true) {
-                        weir_io::log::warn!(%error, "failed to accept admin connection");
+                        weir_telemetry::log::warn!(%error, "failed to accept admin connection");
                     }
                     tokio::time::sleep(EXHAUSTED_PAUSE).await;
                 }
@@ -163,7 +163,7 @@ async fn serve_connection(
     };
     match outcome {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => weir_io::log::debug!(%error, "admin connection failed"),
-        Err(_) => weir_io::log::debug!("admin connection did not close in time; aborting it"),
+        Ok(Err(error)) => weir_telemetry::log::debug!(%error, "admin connection failed"),
+        Err(_) => weir_telemetry::log::debug!("admin connection did not close in time; aborting it"),
     }
 }

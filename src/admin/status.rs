@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weir_core::limit::{SyncMode, UnixMillis};
-use weir_io::problem::{Finding, Problem};
 use weir_node::peers::{self, Incarnation};
 use weir_node::{AuditedLimit, ClusterState};
+use weir_telemetry::problem::{Finding, Problem};
 
 use super::metrics::Metrics;
 use super::troubles::Trouble;
@@ -18,7 +18,7 @@ use super::views::{
     FindingView, NodeState, NodeStatusView, NodeView, PeersView, RuleView, StatusView, Urgency,
 };
 
-pub use weir_io::problem::{lasting, listed};
+pub use weir_telemetry::problem::{lasting, listed};
 
 /// A certificate is reported this many seconds before it expires. The alert uses the same value.
 const CERTIFICATE_NOTICE: u64 = 14 * 86_400;

@@ -1,7 +1,7 @@
 //! The released form of the problems that a node publishes. It gets no new variants: add those to [`Problem`]. Pure.
 
 use serde::{Deserialize, Serialize};
-use weir_io::problem::{self, Degradation, Problem};
+use weir_telemetry::problem::{self, Degradation, Problem};
 
 /// A problem that only its node can see.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Reads the environment of this process: variables, secret files and facts about the host.
 
 use std::path::Path;
-use weir_settings::config::{SecretSources, Surroundings};
+use weir_config::{SecretSources, Surroundings};
 
 pub(crate) fn surroundings() -> Surroundings {
     Surroundings {
@@ -27,8 +27,8 @@ fn host_name() -> Option<String> {
 
 /// The environment and file system of this process.
 pub(crate) const SOURCES: SecretSources<'static> = SecretSources {
-    variable: &weir_io::secrets::variable,
-    file: &weir_io::secrets::file,
+    variable: &weir_node::secrets::variable,
+    file: &weir_node::secrets::file,
 };
 
 /// Reads the secret from the file that `{variable}_FILE` names, if that is set.

@@ -7,9 +7,9 @@ use crate::log;
 use anyhow::Context as _;
 use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
 use tracing_subscriber::reload;
+use weir_config::LogConfig;
 use weir_core::text::{plain, plain_json, plain_lines};
-use weir_io::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
-use weir_settings::config::LogConfig;
+use weir_telemetry::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
 
 /// Builds the log filter from comma-separated directives, treating `trace` as `debug`.
 ///
@@ -140,7 +140,7 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
             config.filter
         )
     })?;
-    let out = weir_io::output::start_log().context("failed to start the log thread")?;
+    let out = weir_telemetry::output::start_log().context("failed to start the log thread")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         // These would go directly to standard error, which can block or panic.
@@ -170,7 +170,7 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
 
 /// Replaces the log filter whenever the configuration is reloaded.
 fn follow_reloads<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
-    weir_io::log::on_filter_change(move |text| {
+    weir_telemetry::log::on_filter_change(move |text| {
         // Neither step can fail: the filter was validated with the configuration, and the subscriber is global.
         if let Ok(filter) = log::filter(text) {
             let _ = handle.reload(filter);

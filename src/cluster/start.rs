@@ -10,9 +10,9 @@ use crate::{crypto, snapshot};
 use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use weir_config::{ClusterConfig, Config};
 use weir_core::limit::Limiter;
 use weir_core::replica::ReplicaId;
-use weir_settings::config::{ClusterConfig, Config};
 use weir_telemetry::log::{info, warn};
 
 /// The cluster shell of one node.

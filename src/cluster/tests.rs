@@ -17,9 +17,9 @@ use rand::rngs::StdRng;
 use super::*;
 use crate::crypto::keyring::GossipKey;
 use crate::crypto::seal::Envelope;
+use weir_config::Config;
 use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Limiter, Outcome, SyncMode};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_settings::config::Config;
 use weir_telemetry::clock::wall_clock;
 
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::Value;
+use weir_config as current;
 use weir_core::limit::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
 use weir_core::replica::NodeId;
-use weir_settings::config as current;
 
 use super::Convert;
 use crate::config::{

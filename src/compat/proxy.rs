@@ -103,7 +103,7 @@ pub struct Preparation(current::Preparation);
 impl Preparation {
     pub fn prepare(&self, config: Config) -> Result<Successor, ReloadError> {
         let inner = self.0.prepare(config.convert())?;
-        let config = Arc::new(weir_settings::config::Config::clone(inner.config()).convert());
+        let config = Arc::new(weir_config::Config::clone(inner.config()).convert());
         Ok(Successor { inner, config })
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use weir_ratelimit as current;
+use weir_ratelimit_service as current;
 
 use crate::admission::OnDue;
 use crate::config::Config;
@@ -53,7 +53,7 @@ impl current::standalone::ServiceConfig for Config {
 
     fn start(
         &self,
-        start: impl FnOnce(&weir_settings::config::Config) -> io::Result<current::RatelimitService>,
+        start: impl FnOnce(&weir_config::Config) -> io::Result<current::RatelimitService>,
     ) -> io::Result<RatelimitService> {
         start(&self.current()).map(RatelimitService)
     }

@@ -1,7 +1,7 @@
 //! The opaque configuration, which accepts every setting.
 
 use serde_json::Value;
-use weir_settings::config as current;
+use weir_config as current;
 
 use super::Convert as _;
 use crate::config::{Config, ConfigError, ConfigErrors, Layer, Surroundings};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_settings::config::{Config, Layer, Origin, SecretSources, Surroundings};
+use weir_config::{Config, Layer, Origin, SecretSources, Surroundings};
 
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};
@@ -189,8 +189,8 @@ impl Builder {
         };
         let mut layer = self.settings.over(layer);
         let sources = SecretSources {
-            variable: &weir_io::secrets::variable,
-            file: &weir_io::secrets::file,
+            variable: &weir_node::secrets::variable,
+            file: &weir_node::secrets::file,
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
         let is_unused = |key: &str| {
@@ -266,7 +266,7 @@ fn validate_discovery(config: &Config, topology: Topology) -> Result<(), Error> 
             ));
         }
         if !cluster.dns.is_empty() {
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 "SRV records are not used without the Cargo feature `dns` of weir-embed; all peers must gossip on the port in \
                  `cluster.dns`"
             );

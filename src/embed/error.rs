@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 use weir_cluster::ClusterError;
-use weir_settings::config::{ConfigError, ConfigErrors, Origin};
+use weir_config::{ConfigError, ConfigErrors, Origin};
 
 /// An error of a [`RateLimiter`](crate::RateLimiter). A denied request is not an error.
 #[derive(Debug, Error)]

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use http::request::Parts;
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 use crate::node::Node;
 use crate::{Counts, Decision, Error, Problem, RateLimitLayer};

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use smallvec::SmallVec;
 use tokio::task::JoinSet;
 use weir_cluster::{ClusterError, ClusterHandle, LeaveOutcome};
+use weir_config::Config;
 use weir_core::limit::{
     Charge, Decision, Hits, Limiter, Outcome, Reservation, Rule, Rules, SyncMode, UnixMillis, WindowState,
 };
-use weir_io::clock::wall_clock;
 use weir_node::admission::Slots;
 use weir_node::{Announcement, Decider, DecisionCounts, Pending, RuleCounters, Sources, Startup, WaitBudget};
-use weir_settings::config::Config;
+use weir_telemetry::clock::wall_clock;
 
 use crate::Error;
 use crate::rule::RuleSet;
@@ -294,7 +294,7 @@ fn remove_unused_settings(config: &mut Config, topology: Topology) {
     config.listen.clear();
     config.admin.listen.set_port(0);
     if config.limits.snapshot.take().is_some() {
-        weir_io::log::warn!("ignoring `limits.snapshot`: only gateway nodes write snapshots");
+        weir_telemetry::log::warn!("ignoring `limits.snapshot`: only gateway nodes write snapshots");
     }
     if topology == Topology::Local {
         // Local mode is exact on one node, and waits for neither peers nor the next window.
@@ -327,5 +327,5 @@ fn thread_index() -> usize {
 async fn stop_on_failure(cluster: Arc<ClusterHandle>, is_stopped: Arc<AtomicBool>) {
     let error = cluster.failed().await;
     is_stopped.store(true, Ordering::Release);
-    weir_io::log::error!(%error, "the rate limiter has stopped; restart the process");
+    weir_telemetry::log::error!(%error, "the rate limiter has stopped; restart the process");
 }

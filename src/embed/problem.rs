@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use weir_io::problem::Problem as Detected;
+use weir_telemetry::problem::Problem as Detected;
 
 /// A reason why this node does not enforce its limits as written. Its [`Display`](fmt::Display) text includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use weir_core::limit::{Charge, Hits, WindowState};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 use crate::node::{Hold, Verdict};
 use crate::rule::Tier;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use weir_config::Config;
 use weir_core::limit::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, Rules, Statuses};
-use weir_settings::config::Config;
 
 use crate::Error;
 
@@ -79,7 +79,7 @@ impl RuleSet {
         match unsupported.min() {
             None => Ok(()),
             Some((rule, reason)) if may_share && count < self.0.len() => {
-                weir_io::log::warn!(
+                weir_telemetry::log::warn!(
                     count,
                     first = rule,
                     reason,

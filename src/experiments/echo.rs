@@ -140,7 +140,7 @@ async fn serve_connection(stream: TcpStream, echo: Arc<Echo>) {
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT);
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
-        weir_io::log::debug!(error, "connection closed");
+        weir_telemetry::log::debug!(error, "connection closed");
     }
 }
 

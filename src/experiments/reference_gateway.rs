@@ -22,7 +22,7 @@ use tokio::sync::Mutex;
 use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
 use weir_core::limit::{UnixMillis, WindowLimit};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// Counts and sets the time to live in one atomic step and one round trip.
 const COUNT: &str = "local hits = redis.call('INCR', KEYS[1])

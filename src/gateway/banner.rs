@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
+use weir_config::Config;
 use weir_core::limit::CountBy;
-use weir_settings::config::Config;
 
 use crate::config::addresses::Addresses;
 

@@ -7,9 +7,9 @@ use tokio::sync::watch;
 
 use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
+use weir_config::Config;
 use weir_core::limit::Limiter;
 use weir_proxy::{ReloadError, ServiceAddresses};
-use weir_settings::config::Config;
 use weir_telemetry::problem::Problem;
 
 pub(super) enum ClusterObjects {}

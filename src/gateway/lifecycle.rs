@@ -20,14 +20,14 @@ use tokio::task::JoinSet;
 use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
+use weir_config::Config;
 use weir_core::limit::{IdentityHasher, UnixMillis, Window};
 use weir_io::sockets::raise_descriptor_limit;
 use weir_node::memory::deferred_drop;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
-use weir_ratelimit::RatelimitService;
-use weir_ratelimit::standalone::Standalone;
-use weir_settings::config::Config;
+use weir_ratelimit_service::RatelimitService;
+use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::clock::since_epoch;
 
 /// How long the admin API may finish its answers once everything else has stopped.

@@ -6,11 +6,11 @@ use std::time::SystemTime;
 
 use weir_cluster::snapshot::Place;
 use weir_cluster::{ClusterError, check_keys};
+use weir_config::request::path::EscapedSlashes;
+use weir_config::{AccessLogPath, Config, RouteAction};
 use weir_core::replication::codec::FRAME_VERSION_LEASES;
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
-use weir_settings::config::{AccessLogPath, Config, RouteAction};
-use weir_settings::path::EscapedSlashes;
 
 /// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and leaves no change. A node does
 /// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.

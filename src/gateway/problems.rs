@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crate::config::reload_stats::ReloadCounts;
 use crate::kubernetes::SeenObjects;
+use weir_config::Config;
 use weir_node::Sources;
 use weir_proxy::ProxyMetrics;
-use weir_ratelimit::RatelimitMetrics;
-use weir_ratelimit::standalone::Standalone;
-use weir_settings::config::Config;
+use weir_ratelimit_service::RatelimitMetrics;
+use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::problem::{Problem, listed};
 
 /// Returns the problems that follow from `config` alone.

@@ -20,9 +20,9 @@ use crate::config::file_watch::{FollowedFiles, Look};
 use crate::config::source::{Load, Source};
 use crate::kubernetes::{ClusterObjects, Followed};
 use crate::lifecycle::Gateway;
+use weir_config::ConfigErrors;
 use weir_proxy::{Preparation, ReloadError, Successor};
-use weir_ratelimit::RatelimitService;
-use weir_settings::config::ConfigErrors;
+use weir_ratelimit_service::RatelimitService;
 
 /// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
 /// and the limiter keeps those rules for it while it waits.

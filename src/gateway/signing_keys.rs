@@ -5,10 +5,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use weir_auth::PublishedKeys;
 use weir_cluster::ClusterHandle;
 use weir_node::Monitor;
 use weir_proxy::ProxyMetrics;
-use weir_settings::consumers::PublishedKeys;
 use weir_telemetry::problem::Problem;
 
 /// Short enough that a URL is published to peers without further truncation.

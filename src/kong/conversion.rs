@@ -1,8 +1,8 @@
 //! The entry points, which convert files or a tree and validate the result.
 
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
-use weir_settings::consumers::CredentialHash;
-use weir_settings::document::Item;
+use weir_auth::CredentialHash;
+use weir_config::document::Item;
+use weir_config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
 
 use crate::converter::Converter;
 use crate::input;

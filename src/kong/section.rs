@@ -1,6 +1,6 @@
 //! Helpers for writing optional keys into a section of Weir's configuration.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 /// Writes keys that are omitted when they have no value.
 pub(crate) trait OptionalKeys {

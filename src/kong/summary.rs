@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use weir_settings::config::ConfigError;
+use weir_config::ConfigError;
 
 /// What became of all routes of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl fmt::Display for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weir_settings::config::Origin;
+    use weir_config::Origin;
 
     #[test]
     fn each_route_is_counted_once_by_what_is_said_of_it() {

@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 /// Returns a section with these scalar `entries`, in order.
 pub(crate) fn section_of(origin: &Origin, entries: &[(&str, &dyn Display)]) -> Item {

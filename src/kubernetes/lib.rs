@@ -1,6 +1,6 @@
 //! Translates Kubernetes objects into a configuration, Services, statuses and Events.
 //!
-//! This crate does no I/O and reads no clock. `weir-apiserver` supplies the objects and writes the results. An invalid object affects
+//! This crate does no I/O and reads no clock. `weir-controller` supplies the objects and writes the results. An invalid object affects
 //! only itself. Start at [`answer`], which runs all steps.
 //!
 //! Each module depends only on those before it:

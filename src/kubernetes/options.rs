@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use serde_json::{Map, Value};
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::document::section_of;
 use crate::resources::Name;

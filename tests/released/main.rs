@@ -24,14 +24,13 @@ const EXPORTS: [&str; 3] = [
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
     pub(crate) use {
-        weir_cluster::snapshot as cluster, weir_core::membership as core, weir_node as node,
-        weir_ratelimit::standalone as ratelimit, weir_settings::document as settings,
-        weir_sim as experiments,
+        weir_cluster::snapshot as cluster, weir_config::document as settings, weir_core::membership as core,
+        weir_node as node, weir_ratelimit_service::standalone as ratelimit, weir_sim as experiments,
     };
 
     pub(crate) mod io {
-        pub(crate) use weir_io::metrics::*;
-        pub(crate) use weir_io::problem::Finding;
+        pub(crate) use weir_telemetry::metrics::*;
+        pub(crate) use weir_telemetry::problem::Finding;
     }
 
     pub(crate) mod kubernetes {

@@ -3,7 +3,7 @@
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use sha2::{Digest as _, Sha256};
-use weir_io::pages;
+use weir_node::http::cross_site;
 
 use super::response::{AdminResponse, refuse, unauthorized};
 
@@ -20,7 +20,9 @@ impl TokenDigest {
 
 /// Whether a browser sends the request for a page of somebody else.
 fn is_foreign(headers: &HeaderMap) -> bool {
-    pages::is_from_page(headers) && !pages::is_followed_link(headers) && !pages::is_from_own_page(headers)
+    cross_site::is_from_page(headers)
+        && !cross_site::is_followed_link(headers)
+        && !cross_site::is_from_own_page(headers)
 }
 
 fn carries(headers: &HeaderMap, token: &TokenDigest) -> bool {
@@ -41,7 +43,7 @@ pub(super) fn refusal(token: Option<&TokenDigest>, headers: &HeaderMap) -> Optio
             "cross-origin browser requests require a token: set `admin.token`, or use the `weir` CLI or curl",
         )),
         // Without a token it listens on loopback.
-        None => (!pages::names_loopback(headers)).then(|| {
+        None => (!cross_site::names_loopback(headers)).then(|| {
             let message = "invalid Host header: use an IP address or `localhost`, or set `admin.token`";
             refuse(StatusCode::MISDIRECTED_REQUEST, message)
         }),

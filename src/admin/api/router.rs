@@ -105,7 +105,7 @@ impl Api {
         // Changes for one client log their own line.
         let is_quiet = rule_of(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
-            weir_io::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
+            weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }
         response
     }

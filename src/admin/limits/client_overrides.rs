@@ -90,10 +90,10 @@ pub(crate) async fn apply(
     let caller = caller.map(|address| address.to_string());
     match kind {
         OverrideKind::Limits => {
-            weir_io::log::info!(caller, rule = rule.name, client = name, %key, old, new, "client limits changed");
+            weir_telemetry::log::info!(caller, rule = rule.name, client = name, %key, old, new, "client limits changed");
         }
         OverrideKind::Ban => {
-            weir_io::log::info!(caller, rule = rule.name, client = name, %key, old, new, "client ban changed");
+            weir_telemetry::log::info!(caller, rule = rule.name, client = name, %key, old, new, "client ban changed");
         }
     }
     let question = Question {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_io::metrics::{Metric, counter, gauge, histogram};
+use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 
 use super::Metrics;
 

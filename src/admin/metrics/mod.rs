@@ -28,4 +28,4 @@ pub use self::readings::{
     UpstreamReading, WaitReading,
 };
 pub use self::scrape::{CONTENT_TYPE, Scrape};
-pub use weir_io::metrics::HistogramReading;
+pub use weir_telemetry::metrics::HistogramReading;

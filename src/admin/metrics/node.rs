@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use weir_core::limit::SyncMode;
-use weir_io::metrics::{Metric, counter, gauge};
+use weir_telemetry::metrics::{Metric, counter, gauge};
 
 use super::Metrics;
 
@@ -36,7 +36,7 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
         "log_dropped",
         &[],
         "Log lines dropped because standard error was [stalled or closed](operations.md#blocked-output)",
-        |_, to| to.one(weir_io::output::log().map_or(0, |log| log.dropped().load(Relaxed))),
+        |_, to| to.one(weir_telemetry::output::log().map_or(0, |log| log.dropped().load(Relaxed))),
     ),
 ];
 

@@ -4,7 +4,7 @@ use weir_core::bounded::EscrowReading;
 use weir_core::limit::SyncMode;
 use weir_core::readings::SnapshotReading;
 use weir_core::replication::{ReplicationStats, TransferStats};
-use weir_io::metrics::HistogramReading;
+use weir_telemetry::metrics::HistogramReading;
 
 /// One reading of everything that a node measures. Counts are totals since its start.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The metrics of requests, decisions, upstreams and the rate limit service.
 
-use weir_io::metrics::{Metric, counter, gauge, histogram};
+use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 
 use super::Metrics;
 

@@ -9,7 +9,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use weir_io::metrics::{Metric, MetricKind, SampleValue};
+use weir_telemetry::metrics::{Metric, MetricKind, SampleValue};
 
 /// A scrape that is being answered.
 #[derive(Debug)]

@@ -28,8 +28,8 @@ pub use limits::{
     RuleView, WindowAuditView, WindowsRequest,
 };
 pub use status::{ErrorView, FindingView, NodeStatusView, ReadinessView, StatusView};
-pub use weir_io::problem::Urgency;
 pub use weir_node::peers::{NodeState, NodeView};
+pub use weir_telemetry::problem::Urgency;
 
 /// An instant as RFC 3339.
 #[must_use]

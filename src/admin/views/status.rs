@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use weir_core::limit::SyncMode;
-use weir_io::problem::{Finding, Urgency};
 use weir_node::peers::NodeView;
+use weir_telemetry::problem::{Finding, Urgency};
 
 /// `GET /v1/status`: the cluster as the asked node sees it, and what needs attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Declares the command line of `weir`: every command, flag and environment variable. The doc comments of these types are the
 //! `--help` text.
 //!
-//! The flags of `weir run` stay texts here; [`weir_settings::config`] reads them together with the file, so that every error of both
+//! The flags of `weir run` stay texts here; [`weir_config`] reads them together with the file, so that every error of both
 //! is reported at once. A flag overrides its environment variable, which overrides the file.
 //!
 //! - `commands`: the list of commands, and the flags of the small ones.

@@ -9,8 +9,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
-use weir_cluster::keyring::GossipKey;
-use weir_settings::consumers::{CREDENTIAL_BYTES_MAX, CredentialHash};
+use weir_auth::{CREDENTIAL_BYTES_MAX, CredentialHash};
+use weir_cluster::crypto::keyring::GossipKey;
 
 /// Prints a fresh key from the system's entropy to standard output.
 ///

@@ -7,7 +7,7 @@ use crate::args::RatelimitArgs;
 use crate::log::{start_log, startup_error};
 use anyhow::Context as _;
 use weir_gateway::{Placement, run_ratelimit};
-use weir_ratelimit::standalone::{Environment, Standalone};
+use weir_ratelimit_service::standalone::{Environment, Standalone};
 
 /// Runs the service until a signal stops it.
 pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
@@ -30,7 +30,7 @@ pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     let _flush = start_log(&config.log)?;
     if !environment.ignored.is_empty() {
         let variables = environment.ignored.join(", ");
-        weir_io::log::warn!(
+        weir_telemetry::log::warn!(
             variables,
             "ignoring environment variables that do not apply to Weir"
         );

@@ -10,8 +10,8 @@ use crate::config::kong::files as kong_files;
 use crate::config::{Loaded, UnknownVariables};
 use crate::log::{start_log, startup_error};
 use anyhow::Context as _;
+use weir_config::Config;
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
-use weir_settings::config::Config;
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;
@@ -47,7 +47,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let _flush = start_log(&loaded.config.log)?;
     let config = into_config(loaded);
     for name in UnknownVariables::of_process().strange {
-        weir_io::log::warn!(name, "ignoring unknown environment variable");
+        weir_telemetry::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
     let load: Load = Arc::new(move || args.load_again(&had_settings).map(into_config));
@@ -64,14 +64,14 @@ pub(crate) fn exit_code(ending: Ending) -> ExitCode {
 /// Logs ineffective settings and differences from Kong, and frees the syntax tree, which is larger than the configuration.
 fn into_config(loaded: Loaded) -> Config {
     for warning in loaded.config.warnings(&loaded.layer) {
-        weir_io::log::warn!(%warning, "configuration may not work as intended");
+        weir_telemetry::log::warn!(%warning, "configuration may not work as intended");
     }
     for finding in &loaded.findings {
-        weir_io::log::warn!(%finding, "behavior differs from Kong");
+        weir_telemetry::log::warn!(%finding, "behavior differs from Kong");
     }
     if let Some(summary) = &loaded.summary {
         let (same, different, closed) = (summary.same, summary.different, summary.closed_count());
-        weir_io::log::info!(
+        weir_telemetry::log::info!(
             same,
             different,
             closed,

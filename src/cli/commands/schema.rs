@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use anyhow::Context as _;
 
 use crate::args::SchemaArgs;
-use weir_settings::config::json_schema;
+use weir_config::json_schema;
 
 /// Writes the schema to the file that was named, or to standard output.
 ///

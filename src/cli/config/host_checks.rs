@@ -8,7 +8,7 @@
 use std::time::SystemTime;
 
 use super::load::Loaded;
-use weir_settings::config::ConfigError;
+use weir_config::ConfigError;
 
 /// What there is to say of it, at the settings that name it.
 pub(crate) struct Inspection {

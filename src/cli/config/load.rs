@@ -8,12 +8,12 @@ use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN, UNSUPPORTED};
 use crate::args::{RatelimitArgs, RunArgs};
 use crate::environment::{surroundings, variable_value};
-use weir_kong::{Policies, Summary};
-use weir_ratelimit::standalone::Environment;
-use weir_settings::config::{
+use weir_config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
     Origin, arguments,
 };
+use weir_kong::{Policies, Summary};
+use weir_ratelimit_service::standalone::Environment;
 
 /// A validated configuration with its sources.
 #[derive(Clone, Debug)]
@@ -253,8 +253,8 @@ mod tests {
 
     use super::*;
     use crate::args::{Cli, Command};
+    use weir_config::RouteMatch;
     use weir_core::limit::SyncMode;
-    use weir_settings::config::RouteMatch;
 
     fn run_args(args: &[&str]) -> RunArgs {
         match Cli::try_parse_from(["weir", "run"].iter().chain(args))

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::args::RunArgs;
 use crate::environment::SOURCES;
-use weir_settings::config::{Argument, Layer, Origin, arguments};
+use weir_config::{Argument, Layer, Origin, arguments};
 
 /// Returns each secret setting with the variable that names its file, as Docker images do.
 pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory as _};
 
 use crate::args::Cli;
-use weir_settings::config::{arguments, nearest};
+use weir_config::{arguments, nearest};
 
 const PREFIX: &str = "WEIR_";
 

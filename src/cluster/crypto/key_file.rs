@@ -9,7 +9,7 @@ use super::keyring::Keyring;
 use super::seal::Envelope;
 use crate::ClusterError;
 use arc_swap::ArcSwap;
-use weir_settings::config::ClusterConfig;
+use weir_config::ClusterConfig;
 use weir_telemetry::log::{info, warn};
 
 /// How often the key file is read: its content is compared, so a swapped symlink of a mounted secret

@@ -7,8 +7,8 @@ use super::dns::Names;
 use super::scheduler::Question;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use weir_config::Config;
 use weir_io::resolver::Guise;
-use weir_settings::config::Config;
 use weir_telemetry::log::info;
 
 /// Longest wait for the names of peers: where they come later, the default route decides.

@@ -12,8 +12,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use weir_config::Config;
 use weir_core::membership::View;
-use weir_settings::config::Config;
 use weir_telemetry::log::{debug, info, warn};
 
 use super::dns::Names;

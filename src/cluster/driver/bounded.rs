@@ -7,12 +7,12 @@ use super::bounded_log::{Notice, ShareLog};
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use tokio::sync::{mpsc, watch};
+use weir_config::Config;
 use weir_core::bounded::{Escrow, EscrowReading, EscrowStatus, ForgetError, RosterConfig, ShareTable};
 use weir_core::limit::{Limiter, Now, UnixMillis};
 use weir_core::membership::{ModeVersion, View};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::Replication;
-use weir_settings::config::Config;
 use weir_telemetry::log::{info, warn};
 
 /// The module that said it when people began to filter by it.

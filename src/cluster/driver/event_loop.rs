@@ -21,6 +21,7 @@ use crate::transport::socket::{Received, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot, watch};
+use weir_config::KEPT_WINDOW_MIN;
 use weir_core::bounded::{EscrowStatus, ForgetError};
 use weir_core::limit::clients::{Answer, Question};
 use weir_core::limit::{Now, RowRef};
@@ -29,7 +30,6 @@ use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::codec::DeltaRow;
 use weir_core::replication::{ClientSync, LeaseHealth, Replication, SyncContext};
-use weir_settings::config::KEPT_WINDOW_MIN;
 use weir_telemetry::log::{debug, warn};
 
 /// Datagrams taken in before what is due is sent: a flood delays our own news by well under a

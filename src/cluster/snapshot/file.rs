@@ -10,9 +10,9 @@ use ring::hmac;
 
 use super::SnapshotError;
 use super::format::{self, Head, Reader, Writer};
+use weir_config::Config;
 use weir_core::replica::NodeId;
 use weir_core::replication::codec::DeltaRow;
-use weir_settings::config::Config;
 
 /// Largest file: some thirty million counts. Beyond it the rest is left out, and the log says so.
 const BYTES_MAX: u64 = 1 << 30;

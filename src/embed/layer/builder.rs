@@ -7,8 +7,8 @@ use std::sync::Arc;
 use http::header::HOST;
 use http::request::Parts;
 use ipnet::IpNet;
+use weir_config::ClientIpHeader;
 use weir_core::limit::{CountBy, Missing, Who};
-use weir_settings::config::ClientIpHeader;
 
 use super::RateLimitLayer;
 use super::charges::{Charger, Extractor, KeySource, LayerRule};

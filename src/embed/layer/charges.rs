@@ -9,10 +9,10 @@ use http::HeaderName;
 use http::request::Parts;
 use ipnet::IpNet;
 use smallvec::SmallVec;
+use weir_config::ClientIpHeader;
+use weir_config::request::client_ip::{client_ip, hops, is_trusted};
 use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Missing, Networks, Rule};
-use weir_io::clock::wall_clock;
-use weir_settings::client_ip::{client_ip, hops, is_trusted};
-use weir_settings::config::ClientIpHeader;
+use weir_telemetry::clock::wall_clock;
 
 use crate::rule::KeyedRule;
 
@@ -109,7 +109,7 @@ impl Charger {
             && !self.rules.iter().any(|rule| rule.keyed.tiers.contains_key(&tier))
         {
             self.has_logged_unknown_tier.store(true, Relaxed);
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 ?tier,
                 "no rule of the layer has this tier; applying the rules' own limits"
             );
@@ -120,7 +120,7 @@ impl Charger {
     #[cold]
     fn missing_address(&self) -> NoKey {
         if !self.has_logged_missing_address.swap(true, Relaxed) {
-            weir_io::log::error!(
+            weir_telemetry::log::error!(
                 "rejecting requests because the `client_ip` function of the layer returned no address; with axum, serve \
                  `into_make_service_with_connect_info`"
             );

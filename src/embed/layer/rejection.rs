@@ -6,8 +6,8 @@ use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{Response, StatusCode};
 use weir_core::limit::{DeniedAnswer, Rule};
-use weir_io::grpc;
-use weir_io::retry_hint::retry_hint;
+use weir_node::http::grpc;
+use weir_node::http::retry_hint::retry_hint;
 
 use crate::Decision;
 

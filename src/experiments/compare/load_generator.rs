@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::plan::Arrival;
 use weir_core::limit::{CountBy, Period, UnixMillis};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
 pub(crate) use crate::echo::CLIENT_HEADER;

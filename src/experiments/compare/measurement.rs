@@ -22,8 +22,8 @@ use super::testbed::Stage;
 use super::{fault, gossip_traffic};
 use weir_client::sync_mode;
 use weir_core::limit::{SyncMode, UnixMillis};
-use weir_io::clock::wall_clock;
 use weir_sim::exact::ExactLimiter;
+use weir_telemetry::clock::wall_clock;
 
 /// Before the first window that counts, to connect in.
 const CONNECTING: Duration = Duration::from_millis(300);
@@ -109,7 +109,7 @@ pub(crate) async fn run(
         if let Some(run) = try_run(contestant, args, progress).await? {
             return Ok(run);
         }
-        weir_io::log::warn!("system clock jumped while measuring {contestant}; repeating the run");
+        weir_telemetry::log::warn!("system clock jumped while measuring {contestant}; repeating the run");
     }
     bail!(
         "the system clock jumped in each of {TRIES_MAX} runs: stop the process that sets the clock and retry"

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use crate::echo::CLIENT_HEADER;
 use weir_client::http::Client;
 use weir_core::limit::{Period, Window};
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// Pairs of requests, with the limit and without, of which the first warm up connections and caches. A slow machine takes
 /// longer to do the fewest.

@@ -11,7 +11,7 @@ use std::io;
 use std::io::Stdout;
 use std::time::Duration;
 use weir_core::limit::SyncMode;
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 /// Longest the demo takes, whatever happens.
 const TIME_MAX: Duration = Duration::from_secs(45);

@@ -131,7 +131,7 @@ pub(super) fn config(scenes: &[Scene], upstream: &str, nodes: u16) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weir_settings::config::Config;
+    use weir_config::Config;
 
     fn scene(mode: SyncMode, pattern: Pattern, nodes: u16, limit: &str) -> Scene {
         Scene::new(mode, pattern, nodes, limit.parse().unwrap())

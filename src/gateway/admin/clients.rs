@@ -15,7 +15,7 @@ use weir_core::limit::{
     Charge, CountBy, IdentityHasher, KeyHash, LimitKind, Period, ResetError, Rule, Window, WindowState,
 };
 use weir_core::replica::ReplicaId;
-use weir_ratelimit::{Clients, NoClient};
+use weir_ratelimit_service::{Clients, NoClient};
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,8 +5,8 @@ use super::unavailable;
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
+use weir_config::{Config, nearest};
 use weir_core::limit::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
-use weir_settings::config::{Config, nearest};
 
 impl Observed {
     /// Every rule in force, and changes that wait for one of their name.

@@ -12,7 +12,7 @@ use weir_proxy::{
     ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure, UpstreamFailure,
     UpstreamReading, WaitEnd,
 };
-use weir_ratelimit::{Api, Outcome, RatelimitSnapshot};
+use weir_ratelimit_service::{Api, Outcome, RatelimitSnapshot};
 
 pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.routes = proxy.routes.iter().map(route).collect();

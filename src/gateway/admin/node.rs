@@ -27,6 +27,7 @@ use weir_admin::views::{
 use weir_admin::{ClientAdmin, LimitsChange, Node, Refused};
 use weir_cluster::snapshot::Keeper;
 use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
+use weir_config::Config;
 use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
@@ -34,8 +35,7 @@ use weir_node::memory::deferred_drop::Heavy;
 use weir_node::peers::incarnation;
 use weir_node::{CapacityReading, LeaseReading, Monitor, peers};
 use weir_proxy::ProxyMetrics;
-use weir_ratelimit::RatelimitMetrics;
-use weir_settings::config::Config;
+use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use weir_config::Config;
 use weir_node::memory::deferred_drop::Heavy;
-use weir_settings::config::Config;
 
 /// The configuration in force, with the addresses where the node really listens.
 pub(crate) type Shown = Heavy<Config>;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
 
-use weir_settings::config::CONSUMERS_FILE_BYTES_MAX;
+use weir_config::CONSUMERS_FILE_BYTES_MAX;
 
 /// Some files as they were at one moment: the SHA-256 of each, `None` where it could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use crate::config::file_watch::Look;
 use std::sync::Arc;
-use weir_settings::config::{Config, ConfigErrors};
+use weir_config::{Config, ConfigErrors};
 
 /// Reads the configuration again. May block.
 pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;

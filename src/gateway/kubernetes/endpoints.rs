@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 
+use weir_config::Config;
 use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;
-use weir_settings::config::Config;
 
 /// The applied configurations whose targets are kept: the active one, and its predecessor for requests in flight.
 const APPLIED_KEPT: usize = 2;

@@ -1,7 +1,7 @@
 //! Checks Kubernetes manifests with the options that a node derives from its configuration.
 
+use weir_config::Config;
 use weir_kubernetes::{ManifestReport, Manifests};
-use weir_settings::config::Config;
 
 /// Judges `manifests` as a node with `config` would serve them. Unless `kubernetes.take_over` is set, it adopts the objects of
 /// both ingress-nginx and Kong.

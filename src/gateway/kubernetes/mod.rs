@@ -26,11 +26,11 @@ use self::reload_failures::Obstacles;
 use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
-use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
+use weir_config::{Config, ConfigErrors};
+use weir_controller::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
 use weir_core::limit::{Limiter, SyncMode};
 use weir_kubernetes::{Answer, Objects, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
-use weir_settings::config::{Config, ConfigErrors};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 
@@ -190,7 +190,7 @@ impl Followed {
             is_in_force: AtomicBool::new(false),
         });
         let initial = options(config, &namespace);
-        let follower = weir_apiserver::Options {
+        let follower = weir_controller::Options {
             access,
             namespace: namespace.clone(),
             namespaces: kubernetes.namespaces.clone(),

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, json};
 use std::collections::BTreeSet;
+use weir_config::Config;
+use weir_config::request::path::EscapedSlashes;
 use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};
-use weir_settings::config::Config;
-use weir_settings::path::EscapedSlashes;
 
 /// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
 pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {

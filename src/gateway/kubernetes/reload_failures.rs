@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use weir_config::Config;
 use weir_core::limit::{Limiter, Windows};
 use weir_io::sockets;
 use weir_kubernetes::ControllerOptions as Options;
 use weir_proxy::{ReloadError, TlsError};
-use weir_settings::config::Config;
 
 pub(super) struct Obstacles {
     limiter: Arc<Limiter>,

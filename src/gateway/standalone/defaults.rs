@@ -7,8 +7,8 @@ use super::peer_service::Search;
 use super::pod::Pod;
 use sha2::{Digest as _, Sha256};
 use weir_cluster::snapshot::Place;
-use weir_ratelimit::standalone::{Environment, Sockets};
-use weir_settings::config::Config;
+use weir_config::Config;
+use weir_ratelimit_service::standalone::{Environment, Sockets};
 
 /// The longest cluster ID.
 const ID_BYTES_MAX: usize = 64;

@@ -10,7 +10,7 @@ use super::peer_service::Search;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weir_cluster::ClusterHandle;
-use weir_ratelimit::standalone::{PeerList, Problem, Standalone};
+use weir_ratelimit_service::standalone::{PeerList, Problem, Standalone};
 use weir_telemetry::problem::Problem::PeerServiceNotFound;
 
 /// Calls before the start. While the image is first rolled out, most of them reach the old container.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weir_cluster::ClusterHandle;
 use weir_cluster::crypto::keyring::{GossipKey, Keyring};
-use weir_ratelimit::standalone::Standalone;
+use weir_ratelimit_service::standalone::Standalone;
 
 /// Kubelets update a mounted Secret within about 90 s of each other. A new key only decrypts for this long, and the
 /// previous key still decrypts for as long again.

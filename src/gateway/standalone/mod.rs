@@ -30,8 +30,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use weir_admin::Node as _;
 use weir_cluster::crypto::keyring::GossipKey;
-use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
-use weir_settings::config::Config;
+use weir_config::Config;
+use weir_ratelimit_service::standalone::{Problem, Sockets, Standalone, Update};
 use weir_telemetry::problem::Urgency;
 
 pub use defaults::Placement;
@@ -193,7 +193,7 @@ struct Replica {
     workload: String,
 }
 
-impl weir_ratelimit::standalone::Replica for Replica {
+impl weir_ratelimit_service::standalone::Replica for Replica {
     fn is_ready(&self) -> bool {
         self.node.missing().is_empty()
     }
@@ -202,7 +202,7 @@ impl weir_ratelimit::standalone::Replica for Replica {
         discovery::live_peers(&self.node.cluster).len()
     }
 
-    fn peers(&self) -> weir_ratelimit::standalone::PeerList {
+    fn peers(&self) -> weir_ratelimit_service::standalone::PeerList {
         discovery::peer_list(&self.node.cluster).with_workload(self.workload.clone())
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use weir_io::resolver::{NameServers, look_up_names};
-use weir_ratelimit::standalone::{PeerList, Standalone};
+use weir_ratelimit_service::standalone::{PeerList, Standalone};
 
 use super::pod::Pod;
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use crate::admin::limit_metrics::Standing;
 use crate::admin::occupancy_metrics::Occupancy;
 use weir_admin::metrics::Metrics;
-use weir_apiserver::ApiserverMetrics;
+use weir_controller::ApiserverMetrics;
 use weir_node::{CapacityReading, LeaseReading, Monitor};
 use weir_proxy::ProxyMetrics;
-use weir_ratelimit::RatelimitMetrics;
+use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::metrics::{Metric, MetricKind};
 
 const FILE: &str = "docs/metrics.md";

@@ -19,9 +19,9 @@ use tokio::sync::Notify;
 
 use super::*;
 use weir_admin::views::{LimitsView, NodeState, PeersView, RosterView};
+use weir_auth::Consumer;
 use weir_client::http::{Client, request};
-use weir_settings::config::{Config, Layer, Origin, Surroundings};
-use weir_settings::consumers::Consumer;
+use weir_config::{Config, Layer, Origin, Surroundings};
 
 /// Longest wait for a condition; only a failure takes that long.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -1,9 +1,9 @@
 //! Translates each consumer, and hashes its API keys and passwords.
 
+use weir_auth::CredentialHash;
+use weir_config::Origin;
+use weir_config::document::{Item, Secret};
 use weir_rules::UnixMillis;
-use weir_settings::config::Origin;
-use weir_settings::consumers::CredentialHash;
-use weir_settings::document::{Item, Secret};
 
 use super::groups::{self, barrier, beside};
 use super::jwt_issuers::issuers;

@@ -1,8 +1,8 @@
 //! Translates the credentials of the `jwt` plugin into token issuers.
 
-use weir_settings::config::shown;
-use weir_settings::consumers::TokenKey;
-use weir_settings::document::{Item, Secret};
+use weir_auth::TokenKey;
+use weir_config::document::{Item, Secret};
+use weir_config::shown;
 
 use super::groups::beside;
 use crate::input::{Encoding, Notes, Record};

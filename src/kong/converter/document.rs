@@ -1,7 +1,7 @@
 //! Writes the top-level sections of the configuration.
 
-use weir_settings::config::{At, Origin};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{At, Origin};
 
 use super::context::Converter;
 use super::routes::nowhere;

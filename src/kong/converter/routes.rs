@@ -1,7 +1,7 @@
 //! Writes each route with its action and plugins, and the global plugins as `all_routes`.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use super::context::Converter;
 use super::unsupported::Closure;

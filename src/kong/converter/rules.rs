@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::context::Converter;
 use crate::model::{AUTHENTICATING, LIMITING, Plugin, Scope};

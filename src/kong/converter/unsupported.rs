@@ -1,6 +1,6 @@
 //! Reports unsupported plugins, and finds the routes that must return 503 until an operator replaces them.
 
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::context::Converter;
 use crate::model::{LIMITING, Part, Scope, part};

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 
-use weir_settings::config::{At, ConfigError, ConfigErrors, Report};
+use weir_config::{At, ConfigError, ConfigErrors, Report};
 
 use super::substitutions::Substitutions;
 

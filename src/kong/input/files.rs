@@ -1,6 +1,6 @@
 //! Merges several files into one tree, and extracts a configuration that is embedded in a manifest or a dump.
 
-use weir_settings::config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
+use weir_config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
 
 /// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.
 pub const KONG_FILE_BYTES_MAX: usize = 32 << 20;

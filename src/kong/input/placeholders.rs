@@ -7,8 +7,8 @@
 use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
-use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
-use weir_settings::document::Secret;
+use weir_config::document::Secret;
+use weir_config::{Entry, Node, Origin, Value, parse, shown};
 
 use super::files::BOUNDS;
 use super::substitutions::{Span, Substitutions, Variables};

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use weir_settings::config::{At, Entry, KeyPath, Node, Value, did_you_mean, shown};
+use weir_config::{At, Entry, KeyPath, Node, Value, did_you_mean, shown};
 
 use super::diagnostics::Notes;
 use super::placeholders::missing;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use weir_settings::config::{At, ConfigError, Template};
-use weir_settings::document::Secret;
+use weir_config::document::Secret;
+use weir_config::{At, ConfigError, Template};
 
 /// The filled texts of a file. If it is empty, all text is literal.
 #[derive(Default)]

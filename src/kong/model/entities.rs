@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use weir_settings::config::{KeyPath, Node, shown};
+use weir_config::{KeyPath, Node, shown};
 
 use super::plugin::{Plugin, Scope};
 use super::plugin_kinds::{AUTHENTICATING, may_bar};

@@ -1,6 +1,6 @@
 //! A plugin, and the scope of requests that it applies to.
 
-use weir_settings::config::At;
+use weir_config::At;
 
 use crate::input::Record;
 

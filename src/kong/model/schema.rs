@@ -1,6 +1,6 @@
 //! The format versions and the fields of Kong's declarative configuration.
 
-use weir_settings::config::shown;
+use weir_config::shown;
 
 use crate::input::Record;
 

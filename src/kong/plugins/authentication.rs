@@ -1,7 +1,7 @@
 //! Translates `key-auth`, `basic-auth`, `jwt` and `acl` into an `auth` section.
 
-use weir_settings::config::shown;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::shown;
 
 use crate::consumers::groups;
 use crate::consumers::groups::barrier;

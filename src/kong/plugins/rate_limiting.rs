@@ -1,7 +1,7 @@
 //! Translates `rate-limiting` and `rate-limiting-advanced` into rules.
 
-use weir_settings::config::shown;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::shown;
 
 use crate::consumers::groups;
 use crate::input::Notes;

@@ -1,7 +1,7 @@
 //! Translates `redirect` and `request-termination`, the plugins that respond instead of the service.
 
-use weir_settings::config::{Origin, shown};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Origin, shown};
 
 use crate::model::Plugin;
 

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use weir_settings::config::{AgentPattern, Origin, refused_header, shown};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{AgentPattern, Origin, refused_header, shown};
 
 use super::transformers;
 use crate::model::Plugin;

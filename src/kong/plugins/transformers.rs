@@ -3,8 +3,8 @@
 //! Kong applies five kinds of changes in order, and several can affect one name. Each name gets the single change with the same
 //! result.
 
-use weir_settings::config::{Template, refused_header, shown};
-use weir_settings::document::{Item, Secret};
+use weir_config::document::{Item, Secret};
+use weir_config::{Template, refused_header, shown};
 
 use crate::input::{Encoding, Notes, Record};
 use crate::model::Plugin;

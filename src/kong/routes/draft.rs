@@ -1,7 +1,7 @@
 //! Splits each Kong route into the Weir routes that it needs, by path handling and scheme, and writes their match conditions.
 
-use weir_settings::config::At;
-use weir_settings::document::Item;
+use weir_config::At;
+use weir_config::document::Item;
 
 use super::matching::Reader;
 use super::path_regex::beginning;

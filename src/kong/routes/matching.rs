@@ -7,8 +7,8 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use weir_settings::config::{At, Pattern, plain_beginning, shown};
-use weir_settings::document::Secret;
+use weir_config::document::Secret;
+use weir_config::{At, Pattern, plain_beginning, shown};
 
 use super::expression::{self, Comparison};
 use super::path_regex::for_encoded_paths;

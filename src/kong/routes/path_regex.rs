@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use weir_settings::config::At;
-use weir_settings::document::Item;
+use weir_config::At;
+use weir_config::document::Item;
 
 /// What means something in a regular expression, and stands for itself behind a backslash.
 const ESCAPED: &str = "{}|^\\<>\"` ";

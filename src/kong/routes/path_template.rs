@@ -1,7 +1,7 @@
 //! Translates a `replace.uri` that uses captures, such as `/baskets/$(uri_captures.id)`, into a regex rewrite.
 
-use weir_settings::config::{Pattern, Replacement};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Pattern, Replacement};
 
 use super::path_regex::beginning;
 use crate::model::Plugin;

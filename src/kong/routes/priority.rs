@@ -6,7 +6,7 @@
 
 use std::cmp::Reverse;
 
-use weir_settings::document::Secret;
+use weir_config::document::Secret;
 
 /// One way in which a route takes requests.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use weir_settings::config::PathMatch;
+use weir_config::PathMatch;
 
 /// A file with one service `s`, which has `routes`, and with `rest`.
 fn file(routes: &str, rest: &str) -> String {
@@ -199,7 +199,7 @@ fn passwords_are_asked_for_as_kong_does_and_taken_over_unless_it_has_hashed_them
             .map(|credential| credential.hash)
             .collect::<Vec<_>>()
     };
-    let hash = weir_settings::consumers::CredentialHash::of_password;
+    let hash = weir_auth::CredentialHash::of_password;
     assert_eq!(hashes("alice"), [hash("alice", "secret")]);
     assert_eq!(hashes("bob"), [hash("bobby", "1234")]);
     assert_eq!(findings.len(), 1, "{findings:?}");

@@ -62,8 +62,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
 
 #[test]
 fn keys_that_no_token_can_be_checked_with_are_left_out_with_a_word() {
-    let fixtures: Value =
-        serde_json::from_str(include_str!("../../auth/jwt/tests/tokens.json")).unwrap();
+    let fixtures: Value = serde_json::from_str(include_str!("../../auth/jwt/tests/tokens.json")).unwrap();
     let pem = |text: &Value| json!(text.as_str().unwrap()).to_string();
     let secrets = [
         format!(
@@ -210,7 +209,7 @@ fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
         _ => None,
     };
     let conversion = convert_all(&sources, Policies::Followed, &set).unwrap();
-    let hash = weir_settings::consumers::CredentialHash::of_key(b"k1").to_string();
+    let hash = weir_auth::CredentialHash::of_key(b"k1").to_string();
     assert!(
         conversion.yaml.contains(&hash) && conversion.yaml.contains("root:"),
         "{}",

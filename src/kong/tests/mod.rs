@@ -17,8 +17,8 @@ mod validation;
 use proptest::prelude::*;
 use rate_limiting::limits_beside;
 
+use weir_config::{Config, RouteAction, RouteConfig, Surroundings};
 use weir_rules::SyncMode;
-use weir_settings::config::{Config, RouteAction, RouteConfig, Surroundings};
 
 use super::*;
 
@@ -246,7 +246,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
     let yaml = convert("kong.yml", CONSUMERS, Policies::Followed).unwrap().yaml;
-    assert!(yaml.contains(&weir_settings::consumers::CredentialHash::of_key(b"alice-key").to_string()));
+    assert!(yaml.contains(&weir_auth::CredentialHash::of_key(b"alice-key").to_string()));
     assert!(!yaml.contains("alice-key"), "{yaml}");
 }
 
@@ -299,7 +299,7 @@ fn what_deck_says_of_all_records_of_a_kind_holds_where_they_say_nothing() {
         RouteAction::Forward(forward) => (forward.path.is_some(), forward.host.clone()),
         other => panic!("{other:?}"),
     };
-    let preserved = weir_settings::config::UpstreamHost::Preserved;
+    let preserved = weir_config::UpstreamHost::Preserved;
     assert_eq!(
         [path("a"), path("b")],
         [(false, preserved.clone()), (true, preserved)]

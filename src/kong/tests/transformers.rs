@@ -1,7 +1,7 @@
 //! Changes to requests by transformers and Lua functions.
 
 use super::*;
-use weir_settings::config::PathChange;
+use weir_config::PathChange;
 
 fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
     let text = format!(

@@ -1,7 +1,7 @@
 //! Invalid or ambiguous input is reported, and never reinterpreted.
 
 use super::*;
-use weir_settings::config::Layer;
+use weir_config::Layer;
 
 fn file(service: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, {service}}}]\n{rest}")
@@ -93,7 +93,7 @@ fn a_path_that_is_worked_out_is_the_one_that_kong_asks_for_or_none() {
         ));
         match &route(&config, "r").action {
             RouteAction::Forward(forward) => match forward.path.as_ref().unwrap() {
-                weir_settings::config::PathChange::Regex(pattern, replacement) => replacement
+                weir_config::PathChange::Regex(pattern, replacement) => replacement
                     .expand(pattern, "/users/77/basket")
                     .unwrap_or_default(),
                 other => panic!("{other:?}"),
@@ -132,7 +132,7 @@ fn expressions_that_say_the_same_as_lists_go_before_these() {
         "{root:?}"
     );
     assert!(
-        matches!(&root.path, weir_settings::config::PathMatch::Regex(path) if path.matches(b"/rest/") && !path.matches(b"/rest/a"))
+        matches!(&root.path, weir_config::PathMatch::Regex(path) if path.matches(b"/rest/") && !path.matches(b"/rest/a"))
     );
     let found = errors(&file(
         "url: 'http://h', routes: [{name: r, expression: 'net.src.ip == 1.1.1.1', plugins: [{name: key-auth}]}]",

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use weir_settings::config::shown;
-use weir_settings::document::{Item, Secret};
+use weir_config::document::{Item, Secret};
+use weir_config::shown;
 
 use super::options::duration;
 use crate::input::{Encoding, Notes, Record};

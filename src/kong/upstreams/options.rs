@@ -1,7 +1,7 @@
 //! Translates the timeouts, retries, TLS settings and load balancing of a service.
 
-use weir_settings::config::shown;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::shown;
 
 use crate::input::{Notes, Record};
 

@@ -1,7 +1,7 @@
 //! Translates each service into an upstream. If the service names a Kong upstream, it gets the targets of that upstream.
 
-use weir_settings::config::shown;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::shown;
 
 use super::health_checks::put_health;
 use super::options::{put_balance, put_retries, put_timeouts, put_tls};

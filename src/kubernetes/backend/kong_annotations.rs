@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;

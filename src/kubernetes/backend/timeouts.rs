@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 /// The default `response_timeout` and `idle_timeout` of an upstream, which is also that of ingress-nginx and Kong.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);

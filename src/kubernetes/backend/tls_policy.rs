@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
 use crate::resources::{Certificate, Hostname, Keychain, Kind, Name, Object, Problem};

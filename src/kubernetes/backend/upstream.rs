@@ -1,6 +1,6 @@
 //! An upstream: a Service port with its connection settings, and its name in the configuration.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::kong_annotations::ServiceSettings;
 use super::tls_policy::BackendTls;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use weir_settings::config::Config;
+use weir_config::Config;
 
 use crate::backend::parse_target;
 use crate::ingress::{IS_DEFAULT, OTHERS};

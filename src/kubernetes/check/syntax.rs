@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use serde_saphyr::{DuplicateKeyPolicy, Error};
-use weir_settings::yaml::{Bounds, Budget, serde_options};
+use weir_config::yaml::{Bounds, Budget, serde_options};
 
 use super::input::MANIFEST_BYTES_MAX;
 

@@ -1,7 +1,7 @@
 //! Translates the backends, filters and timeouts of a route rule into its action.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use super::filters;
 use crate::backend::{Backends, Upstream};

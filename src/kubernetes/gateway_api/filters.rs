@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use humantime::parse_duration;
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::backend::{DEFAULT_TIMEOUT, timeout};
 use crate::document::put_unless_empty;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::maxima;
+use weir_config::maxima;
 
 use super::gateways::Gateway;
 use super::listeners::{Listener, Namespaces, listeners};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::passthrough::Passthrough;
 use super::resource::{Ingress, is_root};

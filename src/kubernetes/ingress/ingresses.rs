@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::classes::Classes;
 use super::conflicts::{self, Claim, Draft};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::settings::Ways;
 use crate::report::Diagnostics;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::maxima;
+use weir_config::maxima;
 
 use super::hosts::Hosts;
 use super::ingresses::Ingresses;

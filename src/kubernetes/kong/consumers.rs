@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use super::plugins::Plugins;
 use crate::document::{put_unless_empty, section_of};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_config::document::Item;
+use weir_config::{ConfigError, Origin};
 use weir_kong::{Converted, Policies, convert_tree};
-use weir_settings::config::{ConfigError, Origin};
-use weir_settings::document::Item;
 
 use super::declarative_config::{Levels, Reading};
 use super::plugin_set::Level;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_config::document::Item;
+use weir_config::{ConfigErrors, Origin};
 use weir_kong::{Policies, convert_tree};
-use weir_settings::config::{ConfigErrors, Origin};
-use weir_settings::document::Item;
 
 use super::consumers::Callers;
 use super::plugin_set::{Class, Level};

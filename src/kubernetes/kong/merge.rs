@@ -1,6 +1,6 @@
 //! Merges the settings that plugins produce into a proxy route.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use crate::document::{put_all, put_unless_empty};
 
@@ -99,7 +99,7 @@ fn changes(mut known: Item, said: &Item) -> Item {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use weir_settings::config::Origin;
+    use weir_config::Origin;
 
     use super::*;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use weir_config::ConfigError;
+use weir_config::document::Item;
+use weir_config::yaml;
 use weir_kong::{LIMITING, WATCHING};
-use weir_settings::config::ConfigError;
-use weir_settings::document::Item;
-use weir_settings::yaml;
 
 use crate::options::Options;
 use crate::resources::spec::core::Texts;

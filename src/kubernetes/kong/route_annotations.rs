@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::{Origin, Pattern};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Origin, Pattern};
 
 use super::service_annotations;
 use crate::document::section_of;

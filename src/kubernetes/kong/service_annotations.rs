@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::backend::kong_annotations::PREFIX;
 use crate::document::text_at;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use weir_settings::config::rule_of_object;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::rule_of_object;
 
 use crate::document::text_at;
 use crate::gateway_api::Listener;

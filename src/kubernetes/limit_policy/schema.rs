@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
-use weir_settings::config::{Pattern, rule_object_schema};
+use weir_config::{Pattern, rule_object_schema};
 
 use crate::resources::{GATEWAY_API, array_items};
 

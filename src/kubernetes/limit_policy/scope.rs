@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::policies::Limits;
 use crate::document::text_at;

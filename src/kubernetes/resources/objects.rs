@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::DeserializeOwned;
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::kind::Kind;
 use super::manifest::Manifest;

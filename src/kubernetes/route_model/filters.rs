@@ -1,7 +1,7 @@
 //! The request and response changes of a rule, as settings of a proxy route.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::document::section_of;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
-use weir_settings::path::{EscapedSlashes, normalize};
+use weir_config::Origin;
+use weir_config::document::Item;
+use weir_config::request::path::{EscapedSlashes, normalize};
 
 use crate::document::{put_unless_empty, section_of};
 use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};

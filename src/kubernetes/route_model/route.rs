@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::rule::Rule;
 use crate::resources::spec::route::ParentRef;

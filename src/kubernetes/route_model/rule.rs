@@ -1,7 +1,7 @@
 //! One rule of a route, and its action: forward, redirect or respond with an error.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use super::filters::{Filters, RedirectTo};
 use super::matches::Match;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::{Pattern, maxima};
+use weir_config::{Pattern, maxima};
 
 use super::table::ProxyRoute;
 use crate::backend::Upstream;

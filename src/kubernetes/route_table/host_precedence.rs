@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::table::{ProxyRoute, Socket};
 use crate::gateway_api::{Attachment, Gateway, listeners_at};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::{CounterNames, Origin, maxima};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{CounterNames, Origin, maxima};
 
 use super::capacity::Room;
 use crate::backend::{Upstream, service_of};

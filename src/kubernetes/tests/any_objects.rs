@@ -9,7 +9,7 @@ use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
 use weir_kubernetes::{Answer, ControllerOptions as Options, Kind, Name, Objects, answer};
-use weir_settings::config::{Config, RouteConfig};
+use weir_config::{Config, RouteConfig};
 
 /// Panics if a node refuses the configuration that `objects` come to.
 fn assert_resolves(objects: &Objects, options: &Options, what: &str) -> Answer {

@@ -20,7 +20,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
-use weir_settings::config::Pattern;
+use weir_config::Pattern;
 
 use crate::options::Options;
 use crate::resources::Kind;

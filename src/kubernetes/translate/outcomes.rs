@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::{Config, RouteAction};
+use weir_config::{Config, RouteAction};
 
 use crate::gateway_api::Attachment;
 use crate::limit_policy::Reached;

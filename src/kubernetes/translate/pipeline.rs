@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use weir_settings::config::{Config, Origin};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Config, Origin};
 
 use super::outcomes::Outcomes;
 use crate::backend::{Backends, Policies};

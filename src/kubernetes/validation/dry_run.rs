@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
 
 use super::salvage::{root_causes, salvage};
 use crate::document::section_of;

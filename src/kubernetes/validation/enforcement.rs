@@ -1,7 +1,7 @@
 //! Recognizes address lists and rate limit rules that reject no request. Those must not affect routing.
 
 use ipnet::IpNet;
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use crate::document::{text_at, texts_at};
 

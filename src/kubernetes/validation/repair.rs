@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use weir_settings::config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
 
 use super::dry_run::told;
 use super::salvage::{root_causes, salvage, without};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use crate::document::text_at;
 use crate::options::Options;

@@ -3,9 +3,9 @@
 //! An invalid window, option or list entry is removed, and the rest of the rule is enforced. `deny` is an access rule and fails
 //! closed: if a client that it names could otherwise get through, the rule's routes are closed.
 
+use weir_config::document::Item;
+use weir_config::{ConfigError, ConfigErrors, Step};
 use weir_rules::Who;
-use weir_settings::config::{ConfigError, ConfigErrors, Step};
-use weir_settings::document::Item;
 
 use super::enforcement::is_shadow;
 use crate::document::{elements_at, text_at};

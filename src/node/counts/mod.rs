@@ -23,8 +23,8 @@ use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
 use ban_log::BanLog;
 use rules::RuleCounters;
+use weir_config::Config;
 use weir_core::limit::{Decision, DenialReason, Limiter, Outcome, Rules, UnixMillis};
-use weir_settings::config::Config;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::NOTICE;
 

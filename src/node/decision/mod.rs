@@ -23,8 +23,8 @@ use self::slots::Slots;
 use self::wait::Rights;
 use crate::counts::DecisionCounts;
 use crate::counts::rules::RuleCounters;
+use weir_config::{BoundedConfig, Config};
 use weir_core::limit::{Admission, Charge, Decision, Due, Limiter, UnixMillis};
-use weir_settings::config::{BoundedConfig, Config};
 use weir_telemetry::clock::wall_clock;
 
 pub use self::announce::Announcement;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use weir_cluster::{ClusterHandle, Member};
+use weir_config::has_other_identities;
 use weir_core::limit::{Limiter, Period, Rule, RuleId, Rules, SyncMode};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::AuditReading;
-use weir_settings::config::has_other_identities;
 use weir_telemetry::problem::{Problem, listed};
 
 use crate::peers::{self, Incarnation, NodeState, NodeView};

@@ -90,7 +90,7 @@ fn shed(worker: &Worker, mut bytes: u64) {
     }
     if closed > 0 {
         worker.shard().memory_closed.add(closed);
-        weir_io::log::warn!(
+        weir_telemetry::log::warn!(
             connections = closed,
             "memory budget exceeded; closed the connections with the largest buffers"
         );

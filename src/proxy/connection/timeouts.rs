@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::io_state::ConnectionIo;
 use crate::protocol::body::{LAST_PATIENCE, Rate, SILENCE_MAX};
 use crate::protocol::http1::Violation;
-use weir_settings::config::ProxyConfig;
+use weir_config::ProxyConfig;
 
 /// How long a client that was told that its request is too slow may take to notice.
 const TOLD: Duration = Duration::from_secs(2);

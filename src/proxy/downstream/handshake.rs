@@ -34,7 +34,7 @@ impl ClientStream {
     /// that reads nothing would hold megabytes of it for minutes.
     pub(crate) fn reset_at_end(&self) {
         if let Err(error) = SockRef::from(&self.socket().0).set_linger(Some(Duration::ZERO)) {
-            weir_io::log::debug!(%error, "failed to reset connection");
+            weir_telemetry::log::debug!(%error, "failed to reset connection");
         }
     }
 
@@ -106,7 +106,7 @@ pub(crate) async fn establish(
         Err((failure, error)) => {
             connection.worker().shard().transport_failed(failure);
             let address = connection.peer().address;
-            weir_io::log::debug!(%address, failure = failure.label(), %error, "connection closed before the first HTTP request");
+            weir_telemetry::log::debug!(%address, failure = failure.label(), %error, "connection closed before the first HTTP request");
             None
         }
     }

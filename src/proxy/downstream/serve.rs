@@ -20,7 +20,7 @@ use crate::protocol::http1::Limits;
 use crate::runtime::deferred::boxed;
 use crate::state::connection_limit::ClientSlot;
 use crate::state::generation::Terms;
-use weir_settings::config::ProxyConfig;
+use weir_config::ProxyConfig;
 
 /// Serves a connection from its first byte to its last.
 ///
@@ -45,7 +45,7 @@ pub(crate) fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>)
 
 #[cold]
 fn log_failure(error: &io::Error) {
-    weir_io::log::debug!(target: "weir::proxy::connection", %error, "connection closed");
+    weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "connection closed");
 }
 
 /// Establishes a connection, and returns it if it uses HTTP/1. Any other is served here until it ends.

@@ -15,7 +15,7 @@ use http::{HeaderMap, Method, Uri};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::server::{Accepted, Acceptor};
-use weir_settings::config::UrlScheme;
+use weir_config::UrlScheme;
 use weir_tls::{HelloReader, HelloState};
 
 /// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
@@ -116,7 +116,7 @@ pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough)
         _ => relayed.as_mut().poll(cx),
     });
     if let Err(error) = ended.await {
-        weir_io::log::debug!(target: "weir::proxy::connection", %error, "passthrough connection closed");
+        weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "passthrough connection closed");
     }
 }
 

@@ -12,9 +12,9 @@ use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
 use crate::route::RouteState;
 use crate::telemetry::access_log::Verdict;
+use weir_auth::{Caller, TokenRejection};
 use weir_core::limit::Outcome;
-use weir_io::log::{REQUEST_TARGET, debug, if_debug, truncated};
-use weir_settings::consumers::{Caller, TokenRejection};
+use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
 
 /// Logs the arrival of a request, before it is validated.
 #[inline]

@@ -27,7 +27,7 @@ use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
 use crate::upstream::{Journey, Manner, Sorted, Tries, UpstreamError};
-use weir_io::grpc::is_grpc;
+use weir_node::http::grpc::is_grpc;
 
 /// A request that is about to go upstream.
 pub(super) struct Outbound<'r> {

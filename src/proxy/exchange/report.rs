@@ -16,7 +16,7 @@ use crate::route::{Destination, Marks, RouteState};
 use crate::telemetry::access_log::{Entry, Outcome};
 use crate::telemetry::metrics::{RefusalReason, Responses};
 use crate::telemetry::trace::RequestSpan;
-use weir_settings::consumers::{Caller, TokenRejection};
+use weir_auth::{Caller, TokenRejection};
 
 /// What access logs say of requests whose client went away before it was answered: nginx's number, and no status of HTTP.
 const CLIENT_GONE: u16 = 499;

@@ -18,8 +18,8 @@ use crate::route::{
     make_no_difference, may_keep_dots, route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
-use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
-use weir_settings::path::{PathError, RequestPath};
+use weir_config::request::path::{PathError, RequestPath};
+use weir_config::{IdGenerator, PathMatch, UrlScheme};
 
 /// A request that has a route.
 pub(super) struct Routed<'r, 'c> {

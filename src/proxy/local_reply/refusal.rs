@@ -9,8 +9,8 @@ use super::render::{Format, accepted_format, render};
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
 use crate::upstream::UpstreamError;
+use weir_config::Barred;
 use weir_core::limit::DeniedAnswer;
-use weir_settings::config::Barred;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use http::header::HeaderValue;
 use http::{HeaderMap, Response, StatusCode, header};
 use weir_core::limit::headers::FieldSink as _;
 use weir_core::number::header_value;
-use weir_io::grpc;
-use weir_io::retry_hint::retry_hint;
+use weir_node::http::grpc;
+use weir_node::http::retry_hint::retry_hint;
 
 /// What a client wants to know, beside the refusal itself, about how it is told.
 pub(crate) struct Audience {

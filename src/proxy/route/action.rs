@@ -15,12 +15,12 @@ use super::rewrite::path::{changed_path, removed_prefix};
 use super::rewrite::query::changed_query;
 use super::rewrite::template::{Said, WorkedOut};
 use crate::upstream::Timeouts;
-use weir_settings::config::{
+use weir_auth::Caller;
+use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, Written, normalize, rooted};
+use weir_config::{
     Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,
     RouteMatch, Target, UpstreamConfig, UpstreamHost, UrlScheme,
 };
-use weir_settings::consumers::Caller;
-use weir_settings::path::{EscapedSlashes, PathError, RequestPath, Written, normalize, rooted};
 
 /// What a client asked for, as far as it decides where the request goes.
 pub(crate) struct Asked<'r> {
@@ -53,7 +53,7 @@ impl Asked<'_> {
 
 /// What becomes of one request.
 pub(crate) enum Step<'c> {
-    /// It goes upstream with this path and query, which [`weir_settings::path::below`] puts below that of the upstream.
+    /// It goes upstream with this path and query, which [`weir_config::request::path::below`] puts below that of the upstream.
     Forward(&'c Forwarding, PathAndQuery),
     /// It is answered here. Boxed, since most requests are not.
     Answer(Box<OwnAnswer>),

@@ -9,10 +9,10 @@ use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
 use super::policy::authentication::announce;
 use crate::rate_limit::charge::ChargePlan;
 use crate::telemetry::metrics::Responses;
+use weir_auth::Caller;
+use weir_config::request::path::{EscapedSlashes, PathError};
+use weir_config::{PartAction, PathMatch, RouteConfig, RoutePart};
 use weir_node::Tally;
-use weir_settings::config::{PartAction, PathMatch, RouteConfig, RoutePart};
-use weir_settings::consumers::Caller;
-use weir_settings::path::{EscapedSlashes, PathError};
 
 /// What requests are counted as, which depends on their upstream.
 pub(crate) type Counted = (ChargePlan, Arc<Tally<Responses>>);

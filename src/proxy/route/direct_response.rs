@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
 
-use weir_settings::config::FixedResponse;
+use weir_config::FixedResponse;
 
 /// A fixed response, ready to be sent any number of times without a copy.
 pub(super) struct Prepared {

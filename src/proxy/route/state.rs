@@ -12,7 +12,7 @@ use crate::route::rewrite;
 use http::{HeaderMap, Method};
 use std::iter;
 use std::net::IpAddr;
-use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
+use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
 
 /// One route, with what is known of its requests beforehand.
 pub(crate) struct RouteState {

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
 
-use weir_io::memory::{Usage, default_budget_bytes};
+use weir_node::memory::usage::{Usage, default_budget_bytes};
 
 /// Percentages of the budget at which each level above `Normal` starts.
 const THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
@@ -106,13 +106,13 @@ impl MemoryBudget {
         let pressure = self.pressure().next(used_bytes, budget_bytes);
         let before = Pressure::from_index(self.pressure.swap(pressure as u8, Relaxed));
         match (before >= Pressure::Critical, pressure >= Pressure::Critical) {
-            (false, true) => weir_io::log::warn!(
+            (false, true) => weir_telemetry::log::warn!(
                 used_bytes,
                 budget_bytes,
                 "memory usage is near the budget; rejecting new requests with 503"
             ),
             (true, false) => {
-                weir_io::log::info!(
+                weir_telemetry::log::info!(
                     used_bytes,
                     budget_bytes,
                     "memory usage has dropped; accepting all requests"

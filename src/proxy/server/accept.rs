@@ -38,7 +38,7 @@ pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<Listener>, mut open:
             Err(error) => {
                 // It goes on until something is closed, and is one thing to know.
                 if !std::mem::replace(&mut is_exhausted, true) {
-                    weir_io::log::warn!(%error, "failed to accept connections");
+                    weir_telemetry::log::warn!(%error, "failed to accept connections");
                 }
                 tokio::time::sleep(EXHAUSTED_PAUSE).await;
             }

@@ -97,7 +97,7 @@ fn cut(worker: &Worker, entrance: &Rc<Entrance>) {
     let connections = worker.cut_from(entrance);
     if connections > 0 {
         let address = entrance.listening.address();
-        weir_io::log::warn!(
+        weir_telemetry::log::warn!(
             connections, %address,
             "drain of a removed listener timed out; aborted in-flight requests"
         );

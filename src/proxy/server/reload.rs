@@ -19,8 +19,8 @@ use crate::state::shared::{ProxyShared, Tables};
 use crate::telemetry::access_log::AccessLog;
 use crate::transport::tls::{Certificates, TlsError, Watch};
 use crate::upstream::{Attendance, Upstreams};
-use weir_io::clock::wall_clock;
-use weir_settings::config::{AccessLogPath, Config};
+use weir_config::{AccessLogPath, Config};
+use weir_telemetry::clock::wall_clock;
 
 /// Longest wait for the addresses of new names. Requests to an upstream whose names have none yet wait by themselves.
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
@@ -235,10 +235,10 @@ impl Successor {
 
 fn report_listeners(former: &[SocketAddr], next: &[SocketAddr]) {
     for address in next.iter().filter(|address| !former.contains(address)) {
-        weir_io::log::info!(%address, "listening");
+        weir_telemetry::log::info!(%address, "listening");
     }
     for address in former.iter().filter(|address| !next.contains(address)) {
-        weir_io::log::info!(%address, "stopped listening");
+        weir_telemetry::log::info!(%address, "stopped listening");
     }
 }
 

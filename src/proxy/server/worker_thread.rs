@@ -80,7 +80,7 @@ async fn serve(
             // Taken up although no request begins: what went before can end then.
             Ok(()) = changes.changed() => {
                 if let Err(error) = reception.follow() {
-                    weir_io::log::error!(%error, "a worker failed to register a new listener; the other workers accept its connections");
+                    weir_telemetry::log::error!(%error, "a worker failed to register a new listener; the other workers accept its connections");
                 }
             }
         }

@@ -17,8 +17,8 @@ use super::shared::ProxyShared;
 use crate::runtime::ticks::Ticks;
 use crate::transport::tls::{Terminator, Watch};
 use crate::upstream::{Attendance, Upstream};
-use weir_io::heavy::Heavy;
-use weir_settings::config::Config;
+use weir_config::Config;
+use weir_node::memory::deferred_drop::Heavy;
 
 /// What connections to one listener begin with.
 pub(crate) struct Terms {

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use thiserror::Error;
 
+use weir_config::{ListenerConfig, clash};
 use weir_io::sockets;
-use weir_settings::config::{ListenerConfig, clash};
 
 /// An address that clients connect to, with a socket for each worker.
 pub(crate) struct Listening {

@@ -16,12 +16,12 @@ use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
 use crate::upstream::{ServiceAddresses, Upstreams};
+use weir_auth::{Directory, PublishedKeys, Source};
+use weir_config::{Config, RouteConfig};
 use weir_core::limit::headers::HeaderNames;
 use weir_core::limit::{IdentityHasher, Limiter, Rules};
 use weir_node::admission::OnDue;
 use weir_node::{Decider, RuleCounters};
-use weir_settings::config::{Config, RouteConfig};
-use weir_settings::consumers::{Directory, PublishedKeys, Source};
 
 /// What all workers of a proxy share, for one configuration.
 pub struct ProxyShared {

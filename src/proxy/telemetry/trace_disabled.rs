@@ -6,7 +6,7 @@ use http::{HeaderMap, Method};
 use rand::Rng;
 
 use super::access_log::Outcome;
-use weir_settings::config::Config;
+use weir_config::Config;
 
 /// Would export spans in a build with the `otlp` feature.
 pub enum RequestTracer {}

@@ -4,8 +4,8 @@ use std::sync::mpsc::{Receiver, channel};
 
 use super::*;
 use crate::telemetry::access_log::{AccessLog, OUTPUT};
-use weir_io::output::{Options, Output};
-use weir_settings::config::AccessLogFormat;
+use weir_config::AccessLogFormat;
+use weir_telemetry::output::{Options, Output};
 
 /// Hands every line to the test.
 struct Lines(std::sync::mpsc::Sender<Vec<u8>>);

@@ -28,8 +28,8 @@ use tokio::sync::watch;
 use super::{OnDue, Proxy};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::metrics::registry::ProxySnapshot;
+use weir_config::Config;
 use weir_core::limit::{IdentityHasher, Limiter};
-use weir_settings::config::Config;
 
 /// A test that hangs fails instead; far above what any of them needs.
 const PATIENCE: Duration = Duration::from_secs(20);

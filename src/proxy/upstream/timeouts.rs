@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_settings::config::UpstreamConfig;
+use weir_config::UpstreamConfig;
 
 /// Stands for a disabled idle timeout, so that the timer of a body needs no second case.
 const NO_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);

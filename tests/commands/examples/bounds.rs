@@ -157,7 +157,7 @@ fn keep_one_limit(mut config: Value, flags: &[&str]) {
 
 #[test]
 fn nodes_keep_one_limit_with_every_setting_at_its_lowest() {
-    let schema = weir_settings::config::json_schema();
+    let schema = weir_config::json_schema();
     let mut config = at(End::Lowest, &schema);
     // On a busy machine this very client may need a tenth of a second to send its request.
     for timeout in ["header_read_timeout", "keep_alive_timeout"] {
@@ -168,7 +168,7 @@ fn nodes_keep_one_limit_with_every_setting_at_its_lowest() {
 
 #[test]
 fn nodes_keep_one_limit_with_every_setting_at_its_highest() {
-    let schema = weir_settings::config::json_schema();
+    let schema = weir_config::json_schema();
     let config = at(End::Highest, &schema);
     // Who gossips once a minute meets nobody sooner.
     keep_one_limit(config, &["--gossip-interval", "1s"]);

@@ -25,7 +25,7 @@ use weir_core::limit::{
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
-use weir_io::metrics::{Metric, gauge};
+use weir_telemetry::metrics::{Metric, gauge};
 
 mod usage_rows;
 

@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::args::CheckArgs;
 use crate::config::text_file::read_foreign_input;
 use crate::output::{complain, print, print_json};
+use weir_config::Config;
 use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
-use weir_settings::config::Config;
 
 /// Far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;

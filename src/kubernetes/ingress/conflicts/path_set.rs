@@ -1,6 +1,6 @@
 //! Compares the sets of request paths that two matches take. Where that is uncertain, they count as overlapping.
 
-use weir_settings::config::{Pattern, literal_prefix};
+use weir_config::{Pattern, literal_prefix};
 
 use crate::route_model::Path;
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::plain_beginning;
+use weir_config::plain_beginning;
 
 use super::draft::Draft;
 use crate::gateway_api::Tenancy;

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use serde_json::json;
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::draft::Draft;
 use super::path_set::Area;

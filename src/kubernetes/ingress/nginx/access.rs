@@ -1,6 +1,6 @@
 //! Source address lists and `auth-url`.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use super::directives::is_redundant_snippet;

@@ -1,6 +1,6 @@
 //! Session affinity, by cookie or by a hash of the request.
 
-use weir_settings::config::HashBy;
+use weir_config::HashBy;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::{Cookie, Ways};

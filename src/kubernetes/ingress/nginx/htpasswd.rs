@@ -1,7 +1,7 @@
 //! `auth-type: basic`: the users in an htpasswd Secret.
 
-use weir_settings::consumers::HtpasswdUser;
-use weir_settings::document::Item;
+use weir_auth::HtpasswdUser;
+use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::Ways;

@@ -1,6 +1,6 @@
 //! Request rate, concurrency and body size limits.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::document::section_of;

@@ -3,9 +3,9 @@
 use crate::route_model::normal;
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
+use weir_config::document::Item;
+use weir_config::{Origin, Pattern};
 use weir_kong::redirect_to;
-use weir_settings::config::{Origin, Pattern};
-use weir_settings::document::Item;
 
 use super::annotations::Scope;
 use super::directives::Directive;

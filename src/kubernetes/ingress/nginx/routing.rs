@@ -1,7 +1,7 @@
 //! Redirects, rewrites, aliases and CORS.
 
+use weir_config::document::Item;
 use weir_kong::redirect_to;
-use weir_settings::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::document::{put_unless_empty, section_of};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::Origin;
+use weir_config::Origin;
 
 use super::annotations::{Annotations, PREFIX, Scope};
 use super::config_map::Defaults;

@@ -1,7 +1,7 @@
 //! Builds the route of one Ingress path, with its backend, filters and canary.
 
-use weir_settings::config::plain_beginning;
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::plain_beginning;
 
 use super::encoding::{literal_percent_matches, matches, refuse_spellings};
 use super::paths::PathOf;

@@ -309,7 +309,7 @@ mod tests {
     use rand::seq::IndexedRandom as _;
     use rand::{Rng as _, SeedableRng as _};
 
-    use weir_settings::config::Pattern;
+    use weir_config::Pattern;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
+use weir_config::{Pattern, plain_beginning};
 use weir_kong::beginning;
-use weir_settings::config::{Pattern, plain_beginning};
 
 use super::encoding::{PatternSource, encoded, for_normalized_paths, supported_prefix};
 use super::paths::PathOf;

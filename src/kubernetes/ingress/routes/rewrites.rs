@@ -1,8 +1,8 @@
 //! Translates rewrite targets and path stripping to the `rewrite` setting of a route.
 
+use weir_config::Origin;
+use weir_config::document::Item;
 use weir_kong::redirect_to;
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
 
 use super::encoding::parse_bytes;
 use crate::document::{put_all, text_at};

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Hir, Look};
+use weir_config::document::Item;
+use weir_config::plain_beginning;
 use weir_kong::beginning;
-use weir_settings::config::plain_beginning;
-use weir_settings::document::Item;
 
 use super::builder::{NO_BACKEND, finish};
 use super::encoding::{PatternSource, for_normalized_paths, matches, parse_bytes};

@@ -1,7 +1,7 @@
 //! The external authentication service of `auth-url`, and its upstream.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::backend::{BackendTls, Backends, Tuning, Upstream};
 use crate::document::text_at;

@@ -1,7 +1,7 @@
 //! Changes to request and response headers, with the nginx variables that they may use.
 
-use weir_settings::config::{Origin, refused_header};
-use weir_settings::document::Item;
+use weir_config::document::Item;
+use weir_config::{Origin, refused_header};
 
 use crate::document::put_unless_empty;
 

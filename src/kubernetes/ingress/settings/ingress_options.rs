@@ -1,6 +1,6 @@
 //! All settings that annotations add to one Ingress.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 use super::canary::Canary;
 use super::external_auth::AuthService;

@@ -1,7 +1,7 @@
 //! The cookie for session affinity.
 
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use weir_config::Origin;
+use weir_config::document::Item;
 
 use crate::document::section_of;
 

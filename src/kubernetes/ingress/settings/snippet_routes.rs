@@ -1,6 +1,6 @@
 //! The `rewrite` and `location` directives that the snippets of an Ingress contain.
 
-use weir_settings::document::Item;
+use weir_config::document::Item;
 
 /// The rewrites and locations of an Ingress, in the order of its snippets.
 #[derive(Clone, Default)]

@@ -1,7 +1,7 @@
 //! No spelling of a request, and no other Ingress, takes the requests of a protected path.
 
 use serde_json::{Value, json};
-use weir_settings::path::{EscapedSlashes, normalize};
+use weir_config::request::path::{EscapedSlashes, normalize};
 
 use super::nginx::{HTTP, TLS, events, ingress};
 use crate::tests::{Cluster, elements};

@@ -1,7 +1,7 @@
 //! Snippets that rewrite, redirect or deny, in the forms that the charts of Nextcloud and Artifactory and the manual of authentik use.
 
 use serde_json::json;
-use weir_settings::config::{Pattern, Replacement};
+use weir_config::{Pattern, Replacement};
 
 use super::nginx::{HTTP, TLS, cluster, events, ingress};
 use crate::tests::{Cluster, outcome, text};

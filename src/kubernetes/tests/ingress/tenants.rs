@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
-use weir_settings::config::maxima;
+use weir_config::maxima;
 
 use super::nginx::{HTTP, TLS, cluster, config_map, events, ingress};
 use crate::tests::{Cluster, elements, text};

@@ -35,7 +35,7 @@ use crate::protocol::http2::{DATA_FRAME_BUDGET, Inflows, RESET_STREAMS_MAX, SEND
 use cork::Cork;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
-use weir_settings::config::ProxyConfig;
+use weir_config::ProxyConfig;
 
 /// Most concurrent requests of one connection: the least that RFC 9113 §6.5.2 recommends.
 const STREAMS_MAX: u32 = 100;

@@ -60,7 +60,7 @@ pub(crate) fn begin(
     let connection = Rc::clone(connection);
     tokio::task::spawn_local(async move {
         if let Err(error) = answer(&connection, serving, &reply, has_upload).await {
-            weir_io::log::debug!(target: "weir::proxy::connection", %error, "response aborted");
+            weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "response aborted");
         }
     });
 }

@@ -16,8 +16,8 @@ use crate::rate_limit::charge::{Charges, Subject};
 use crate::route::policy::authentication;
 use crate::route::{Destination, OwnAnswer, Step, host_name};
 use crate::runtime::deferred::{Deferred, done, later};
-use weir_io::clock::wall_clock;
 use weir_node::{Attempt, Pending};
+use weir_telemetry::clock::wall_clock;
 
 /// The target of a request, or the reply that Weir sends instead.
 pub(crate) type Admission<'r, 'c> = Deferred<'r, Result<Target<'c>, OwnReply>>;

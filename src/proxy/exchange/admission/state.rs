@@ -20,15 +20,15 @@ use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Counted, Denial, Verdict};
 use crate::upstream::UpstreamError;
+use weir_config::Barred;
 use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
 use weir_core::limit::{
     Charge, Decision, DenialReason, DeniedAnswer, Due, HeaderStyle, Hits, Identity, Money, Outcome,
     Reservation, UnixMillis, WindowState,
 };
-use weir_io::clock::wall_clock;
 use weir_node::admission::Slots;
 use weir_node::{Announcement, Attempt, Pending, WaitBudget};
-use weir_settings::config::Barred;
+use weir_telemetry::clock::wall_clock;
 
 /// The rule name for a list that applies to all rules.
 const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;

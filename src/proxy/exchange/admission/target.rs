@@ -7,7 +7,7 @@ use http::uri::PathAndQuery;
 
 use crate::exchange::llm::buffered_body::Buffered;
 use crate::route::{Forwarding, RouteState};
-use weir_settings::consumers::Caller;
+use weir_auth::Caller;
 
 /// The destination of a request.
 pub(crate) struct Target<'c> {

@@ -18,8 +18,8 @@ use ring::rand::SystemRandom;
 use tokio::sync::Mutex as Queue;
 
 use crate::local_reply::Refusal;
-use weir_settings::config::BasicAuth;
-use weir_settings::consumers::HtpasswdUser;
+use weir_auth::HtpasswdUser;
+use weir_config::BasicAuth;
 
 /// The longest wait for a turn at the hashing thread.
 const WAIT_MAX: Duration = Duration::from_secs(10);

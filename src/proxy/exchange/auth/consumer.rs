@@ -9,8 +9,8 @@ use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
 use crate::route::Destination;
 use crate::route::policy::authentication::Authentication;
-use weir_io::clock::wall_clock;
-use weir_settings::consumers::{Caller, Rejection, TokenRejection};
+use weir_auth::{Caller, Rejection, TokenRejection};
+use weir_telemetry::clock::wall_clock;
 
 /// A request that has passed the authentication of its route.
 pub(crate) struct Identified<'r, 'c> {

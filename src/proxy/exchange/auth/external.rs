@@ -23,9 +23,9 @@ use crate::route::OwnAnswer;
 use crate::route::policy::authentication;
 use crate::telemetry::metrics::Outcome;
 use crate::upstream::{Journey, Manner, Personal, Sorted, Tries, UpstreamError};
-use weir_io::log::{REQUEST_TARGET, debug};
-use weir_settings::config::ExternalAuth;
-use weir_settings::path::{Written, rooted};
+use weir_config::ExternalAuth;
+use weir_config::request::path::{Written, rooted};
+use weir_telemetry::log::{REQUEST_TARGET, debug};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);

@@ -19,8 +19,8 @@ use crate::rate_limit::charge::{Charges, Subject};
 use crate::route::{Destination, host_name};
 use crate::state::shared::ProxyShared;
 use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
-use weir_io::clock::wall_clock;
 use weir_node::admission::Slots;
+use weir_telemetry::clock::wall_clock;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
 pub(crate) struct Attempt<'c> {

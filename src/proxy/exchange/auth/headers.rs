@@ -3,7 +3,7 @@
 use crate::protocol::headers::sanitize::drop_with_twins;
 use http::header;
 use http::header::{HeaderMap, HeaderValue};
-use weir_settings::config::ExternalAuth;
+use weir_config::ExternalAuth;
 
 /// What the authentication service contributes to a request and its response.
 #[derive(Default)]

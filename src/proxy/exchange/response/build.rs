@@ -22,8 +22,8 @@ use crate::protocol::headers::hop_by_hop::{
 use crate::protocol::headers::writer::{ADDED_BYTES, Fields, has_date};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::upstream::Answer;
+use weir_config::HeaderCase;
 use weir_core::limit::headers::FieldSink as _;
-use weir_settings::config::HeaderCase;
 
 impl Answered {
     /// Makes a response of `reply`, which is in flight until its body has gone.

@@ -5,7 +5,7 @@ use std::cell::{Cell, OnceCell};
 use http::HeaderValue;
 use rand::RngCore;
 
-use weir_settings::config::IdGenerator;
+use weir_config::IdGenerator;
 
 /// Makes the names of one worker's requests.
 #[derive(Default)]

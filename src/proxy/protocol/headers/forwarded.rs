@@ -11,9 +11,9 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use super::hop_by_hop::remove_all;
 use super::writer::{Fields, Lines};
 use crate::transport::tls::ClientCertificate;
+use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
+use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
 use weir_core::limit::headers::FieldSink as _;
-use weir_settings::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
-use weir_settings::config::{ClientIpHeader, ProxyConfig, UrlScheme};
 
 pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 pub(crate) const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -217,7 +217,7 @@ fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, otherwise: 
 mod tests {
     use super::*;
     use crate::client_ip::client_ip;
-    use weir_settings::config::Config;
+    use weir_config::Config;
 
     fn peer(setting: &str, address: &str, tls: bool) -> Peer {
         let yaml = format!(

@@ -306,7 +306,7 @@ mod tests {
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\nproxy: {{trusted_proxies: {networks}}}"
         );
-        let config = weir_settings::config::Config::from_yaml("test", &yaml).unwrap();
+        let config = weir_config::Config::from_yaml("test", &yaml).unwrap();
         Peer::new("192.0.2.9".parse().unwrap(), &config.proxy)
     }
 

@@ -48,7 +48,7 @@ impl Reply {
             .as_mut()
             .map(|stream| stream.send_informational(response));
         if let Some(Err(error)) = sent {
-            weir_io::log::debug!(target: "weir::proxy::connection", %error, "failed to send interim response");
+            weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "failed to send interim response");
         }
     }
 

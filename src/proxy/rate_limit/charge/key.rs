@@ -5,11 +5,11 @@ use std::sync::Arc;
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 
 use super::Subject;
+use weir_config::Lacking;
 use weir_core::limit::{
     Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Missing, Rule,
     Who,
 };
-use weir_settings::config::Lacking;
 
 /// The key of one rule for the requests of one route.
 pub(super) struct PlannedKey {

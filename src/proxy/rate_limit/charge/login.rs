@@ -5,8 +5,8 @@ use http::{HeaderMap, StatusCode};
 use super::Subject;
 use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
+use weir_config::{Lacking, RuleMatch, select};
 use weir_core::limit::{IdentityHasher, Rule};
-use weir_settings::config::{Lacking, RuleMatch, select};
 
 /// The statuses of failed authentication and authorization.
 pub(crate) const FAILURES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];

@@ -8,15 +8,15 @@ use http::{HeaderMap, HeaderName};
 use smallvec::SmallVec;
 use std::collections::HashMap;
 use std::sync::Arc;
+use weir_auth::{Directory, FIELDS as CONSUMER_HEADERS};
+use weir_config::{
+    Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
+    headers_of_clients, headers_of_rule, select,
+};
 use weir_core::limit::clients::TraitsByRule;
 use weir_core::limit::{
     Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope, Rules,
 };
-use weir_settings::config::{
-    Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
-    headers_of_clients, headers_of_rule, select,
-};
-use weir_settings::consumers::{Directory, FIELDS as CONSUMER_HEADERS};
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;

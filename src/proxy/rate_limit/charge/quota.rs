@@ -5,9 +5,9 @@ use serde::Serialize;
 use super::Subject;
 use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
+use weir_config::{Lacking, QuotaRule, select};
 use weir_core::limit::clients::family_name;
 use weir_core::limit::{Charge, HeaderStyle, Hits, IdentityHasher, Limiter, Rule, UnixMillis, WindowState};
-use weir_settings::config::{Lacking, QuotaRule, select};
 
 #[derive(Default, Serialize)]
 struct Quota<'r> {

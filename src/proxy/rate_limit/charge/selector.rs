@@ -7,9 +7,9 @@ use http::HeaderName;
 use subtle::ConstantTimeEq as _;
 
 use super::Subject;
+use weir_auth::{Callers, Directory};
+use weir_config::{RuleDefinition, RuleMatch, Selector};
 use weir_core::limit::{Networks, Who, is_model_match};
-use weir_settings::config::{RuleDefinition, RuleMatch, Selector};
-use weir_settings::consumers::{Callers, Directory};
 
 /// Whom a rule concerns.
 pub(super) struct Gate {

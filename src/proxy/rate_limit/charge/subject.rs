@@ -3,7 +3,7 @@
 use crate::transport::tls::ClientCertificate;
 use http::{HeaderMap, Method};
 use std::net::IpAddr;
-use weir_settings::consumers::Caller;
+use weir_auth::Caller;
 
 /// The identities that a request can be counted under.
 pub(crate) struct Subject<'r> {

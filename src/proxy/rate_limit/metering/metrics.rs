@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::{HeaderMap, StatusCode};
 
 use weir_core::limit::{RequestHits, Rules, UnixMillis};
-use weir_io::clock::wall_clock;
-use weir_io::problem::NOTICE;
 use weir_node::{Tallies, Tally};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::problem::NOTICE;
 
 label_enum! {
     /// Why a request was charged an estimate.

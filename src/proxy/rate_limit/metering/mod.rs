@@ -9,9 +9,9 @@ mod metrics;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use weir_config::RuleDefinition;
 use weir_core::limit::{Rules, TokenCost};
 use weir_node::{Decider, Tally};
-use weir_settings::config::RuleDefinition;
 
 pub(crate) use meter::{Ending, Meter};
 pub(crate) use metrics::{CostCounts, Estimate, RuleCounts};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use http::{HeaderMap, Method};
 
-use weir_settings::config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
+use weir_config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 
 /// What routes look at of a request.
 pub(crate) struct Wanted<'r> {

@@ -5,7 +5,7 @@ use std::str::Split;
 use std::sync::Arc;
 
 use super::candidate::{Candidate, Wanted};
-use weir_settings::config::PathMatch;
+use weir_config::PathMatch;
 
 /// Where to look for a path. Holds places in a list of candidates, which it is given with every call. A copy shares what is
 /// not changed of either.

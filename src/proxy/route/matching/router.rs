@@ -20,7 +20,7 @@ use std::sync::Arc;
 use super::candidate::{Candidate, Wanted};
 use super::host::host_name;
 use super::path_trie::Table;
-use weir_settings::config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
+use weir_config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 
 /// Longest name that a host can have (RFC 1035 §2.3.4), so that nobody has longer ones looked up by each of
 /// their labels.

@@ -50,7 +50,7 @@ fn confinement<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use weir_settings::path::{EscapedSlashes, normalize};
+    use weir_config::request::path::{EscapedSlashes, normalize};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;
 use crate::route::state::RouteState;
-use weir_settings::path::RequestPath;
+use weir_config::request::path::RequestPath;
 
 /// Whether the request that is `wanted`, for `path`, comes to the same however its upstream reads that: to the same route, under
 /// the same limits, and to the same path there. `find` finds routes.

@@ -7,11 +7,11 @@ use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;
 use crate::route::rewrite::path::changed_path;
 use crate::route::state::RouteState;
-use weir_settings::config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
-use weir_settings::path::{
+use weir_config::request::path::{
     EscapedSlashes, RequestPath, Written, last_parameter, normalize, parameter_readings, rooted,
     without_parameters,
 };
+use weir_config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
 
 /// The form of a path that routes and `path:` selectors match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

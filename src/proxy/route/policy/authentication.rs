@@ -4,12 +4,12 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
 
 use crate::local_reply::Refusal;
-use weir_core::limit::UnixMillis;
-use weir_settings::config::{CredentialType, RouteConfig};
-use weir_settings::consumers::{
+use weir_auth::{
     Access, AuthConfig, Caller, Directory, FIELDS, Presentation, Rejection, Source, TokenRejection,
     TokenTerms, Unproven,
 };
+use weir_config::{CredentialType, RouteConfig};
+use weir_core::limit::UnixMillis;
 
 /// How the requests of a route prove whom they are from, and who may make them.
 pub(crate) struct Authentication {
@@ -189,7 +189,7 @@ pub(crate) fn without_credentials(sources: &[Source], target: &PathAndQuery) -> 
         query = source.hidden_in(shown).or(query);
     }
     let query = query?;
-    // Nothing may be left of the path, and then the question mark stays: see `weir_settings::path::below`.
+    // Nothing may be left of the path, and then the question mark stays: see `weir_config::request::path::below`.
     let path = target.as_str().split('?').next().unwrap_or_default();
     let separator = if query.is_empty() && !path.is_empty() {
         ""
@@ -228,7 +228,7 @@ pub(crate) fn announce(caller: Option<&Caller<'_>>, headers: &mut HeaderMap) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weir_settings::consumers::{Consumer, Credential, CredentialHash, CredentialKind};
+    use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind};
 
     #[test]
     fn where_each_kind_is_asked_for_one_alone_is_not_enough_and_the_last_says_who_calls() {

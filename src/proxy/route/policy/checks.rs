@@ -11,7 +11,7 @@ use super::session_cookie::NewSession;
 use crate::local_reply::Refusal;
 use crate::protocol::http1::Violation;
 use crate::route::direct_response::OwnAnswer;
-use weir_settings::config::{
+use weir_config::{
     CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
 };
 

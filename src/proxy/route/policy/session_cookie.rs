@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue};
 
 use super::checks::Visitor;
 use crate::upstream::cookie;
-use weir_settings::config::{IdGenerator, SessionCookie, UrlScheme};
+use weir_config::{IdGenerator, SessionCookie, UrlScheme};
 
 /// A cookie for a client that has none.
 pub(crate) struct NewSession {

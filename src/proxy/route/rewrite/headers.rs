@@ -2,7 +2,7 @@
 
 use http::{HeaderMap, HeaderName};
 
-use weir_settings::config::HeaderChanges;
+use weir_config::HeaderChanges;
 
 /// Makes `changes`.
 pub(crate) fn apply(changes: &HeaderChanges, headers: &mut HeaderMap) {

@@ -1,7 +1,7 @@
 //! Rewrites the path of a request.
 
-use weir_settings::config::{PathChange, PathMatch};
-use weir_settings::path::{EscapedSlashes, PathError, Written, normalize};
+use weir_config::request::path::{EscapedSlashes, PathError, Written, normalize};
+use weir_config::{PathChange, PathMatch};
 
 /// `path`, which is `written` so, after `change`; empty where nothing is left of it. `matched` is how its route took it. What is
 /// left of the client's path stays as it was written.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use weir_settings::config::QueryChanges;
+use weir_config::QueryChanges;
 
 /// One parameter: its decoded name, and how it is written.
 struct Parameter<'q> {

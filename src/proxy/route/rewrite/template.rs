@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use http::{HeaderMap, HeaderValue};
 
-use weir_settings::config::{
+use weir_auth::Caller;
+use weir_config::request::path::{last_parameter, without_parameters};
+use weir_config::{
     Changes, Circumstances, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
 };
-use weir_settings::consumers::Caller;
-use weir_settings::path::{last_parameter, without_parameters};
 
 /// The values among the changes of a route that are worked out for each request.
 pub(crate) struct WorkedOut {

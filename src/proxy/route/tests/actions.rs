@@ -1,7 +1,7 @@
 //! What becomes of a path, and where a redirect leads.
 
 use super::*;
-use weir_settings::path::below;
+use weir_config::request::path::below;
 
 /// The path and query that go upstream, or the URL of a redirect.
 fn led_to(settings: &str, url: &str) -> String {

@@ -10,8 +10,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
+use weir_config::request::path::below;
 use weir_kong::{Policies, convert};
-use weir_settings::path::below;
 
 #[derive(Clone, Debug)]
 struct KongRoute {

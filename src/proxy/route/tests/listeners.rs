@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::random::{by_the_book, request, route};
 use super::*;
-use weir_settings::config::ListenerConfig;
+use weir_config::ListenerConfig;
 
 /// Listeners of these names; one without a name is empty here.
 fn listeners(names: &[&str]) -> Vec<ListenerConfig> {

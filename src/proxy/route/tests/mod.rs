@@ -11,7 +11,7 @@ use super::action::Action;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weir_settings::config::RouteConfig;
+use weir_config::RouteConfig;
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Method};
@@ -19,10 +19,10 @@ use http::{HeaderMap, HeaderName, Method};
 use super::state::RouteState;
 use super::*;
 use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
+use weir_auth::Directory;
+use weir_config::request::path::{EscapedSlashes, PathError, normalize};
+use weir_config::{Config, PathMatch, UrlScheme};
 use weir_core::limit::{IdentityHasher, Rules};
-use weir_settings::config::{Config, PathMatch, UrlScheme};
-use weir_settings::consumers::Directory;
-use weir_settings::path::{EscapedSlashes, PathError, normalize};
 
 /// The routes of a file that has `routes` as its last key.
 fn routes(routes: &str) -> Vec<RouteConfig> {

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use proptest::prelude::*;
 
 use super::*;
-use weir_settings::config::{
+use weir_config::{
     HeaderMatch, HostMatch, Pattern, QueryMatch, ResponseChanges, RouteAction, RouteMatch, RouteTerms,
     ValueMatch,
 };
@@ -188,7 +188,7 @@ pub(super) fn route() -> impl Strategy<Value = RouteConfig> {
         hosts,
         listeners: Vec::new(),
         matches,
-        action: RouteAction::Respond(weir_settings::config::FixedResponse {
+        action: RouteAction::Respond(weir_config::FixedResponse {
             status: http::StatusCode::OK,
             body: String::new(),
             content_type: http::HeaderValue::from_static("text/plain"),

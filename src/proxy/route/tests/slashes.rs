@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::random::{by_the_book, route};
 use super::*;
 use crate::route::state::RouteState;
-use weir_settings::path::{RequestPath, Written};
+use weir_config::request::path::{RequestPath, Written};
 
 /// What a server may take `path` for: `%2F`, `%5C`, both or none are separators to it.
 fn readings(path: &str) -> [String; 4] {

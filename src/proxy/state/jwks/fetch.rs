@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerCheck, TlsError};
+use weir_auth::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
 use weir_io::connector::Connector;
-use weir_settings::consumers::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
 
 /// Enough for a hundred keys with their certificates.
 const DOCUMENT_BYTES_MAX: usize = 512 << 10;

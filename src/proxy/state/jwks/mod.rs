@@ -18,9 +18,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use fetch::refresh;
+use weir_auth::PublishedKeys;
+use weir_config::DnsConfig;
 use weir_io::connector::Connector;
-use weir_settings::config::DnsConfig;
-use weir_settings::consumers::PublishedKeys;
 
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
 const REFRESH: Duration = Duration::from_secs(600);
@@ -114,7 +114,7 @@ impl IssuerWatch {
             }
         };
         let thread = BackgroundThread::spawn("weir-issuers", run, |error| {
-            weir_io::log::error!(%error, "failed to start JWKS fetching; tokens that need these keys are rejected");
+            weir_telemetry::log::error!(%error, "failed to start JWKS fetching; tokens that need these keys are rejected");
         })?;
         Ok(Some(Self { _thread: thread }))
     }
@@ -132,14 +132,14 @@ async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals:
                 keys.set_paused(Instant::now() < misses_from);
                 signals.fetched.notify_waiters();
                 if failures > 0 || count != known {
-                    weir_io::log::info!(%url, count, "fetched JWKS");
+                    weir_telemetry::log::info!(%url, count, "fetched JWKS");
                 }
                 (failures, known) = (0, count);
                 REFRESH
             }
             Err(error) => {
                 if failures == 0 {
-                    weir_io::log::warn!(%url, %error, "failed to fetch JWKS");
+                    weir_telemetry::log::warn!(%url, %error, "failed to fetch JWKS");
                 }
                 keys.fetch_failed(error.to_string());
                 failures += 1;

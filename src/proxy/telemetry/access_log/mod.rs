@@ -22,10 +22,10 @@ use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
 
 use format::{Line, TextBuffers, clipped};
+use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 use weir_core::limit::Tokens;
-use weir_io::output;
-use weir_io::output::{Options, Output};
-use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
+use weir_telemetry::output;
+use weir_telemetry::output::{Options, Output};
 
 /// The pause saves a wake-up and a system call for most lines.
 pub(crate) const OUTPUT: Options = Options {

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::StatusCode;
-use weir_settings::consumers::TokenRejection;
+use weir_auth::TokenRejection;
 
 use super::labels::{Outcome, RefusalReason, TransportFailure};
-use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
+use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
 /// A route, and the upstream that it leads to. Both are empty for requests without a route.
 pub(crate) type RouteName = (String, String);

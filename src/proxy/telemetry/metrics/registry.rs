@@ -13,11 +13,11 @@ use crate::runtime::memory_budget::MemoryBudget;
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
 use crate::upstream::{UpstreamReading, Upstreams};
-use weir_io::metrics::{Metric, counter, gauge, histogram};
-use weir_io::problem::Problems;
+use weir_auth::{PublishedKeys, TokenRejection};
+use weir_config::RouteConfig;
 use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
-use weir_settings::config::RouteConfig;
-use weir_settings::consumers::{PublishedKeys, TokenRejection};
+use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
+use weir_telemetry::problem::Problems;
 
 use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 
@@ -143,7 +143,7 @@ pub struct ProxySnapshot {
 
 impl ProxyMetrics {
     /// What a scrape has of them beside [`ProxySnapshot`]. A new metric is an entry here, such as
-    /// `weir_io::metrics::counter("connections_accepted", &[], "…", |it, to| to.one(it.sum(|shard| &shard.accepted)))`.
+    /// `weir_telemetry::metrics::counter("connections_accepted", &[], "…", |it, to| to.one(it.sum(|shard| &shard.accepted)))`.
     pub const METRICS: &[Metric<Self>] = &[
         histogram(
             "confirmation_wait_seconds",
@@ -327,7 +327,7 @@ impl ProxyMetrics {
     #[doc(hidden)]
     #[must_use]
     pub fn rules_with_unreadable_costs(&self) -> Vec<String> {
-        self.costs.unreadable_rules(weir_io::clock::wall_clock())
+        self.costs.unreadable_rules(weir_telemetry::clock::wall_clock())
     }
 
     /// Returns models that recently paid a fallback price.
@@ -335,7 +335,7 @@ impl ProxyMetrics {
     #[must_use]
     pub fn unpriced_models(&self) -> Vec<String> {
         self.costs
-            .unpriced_models(weir_io::clock::wall_clock())
+            .unpriced_models(weir_telemetry::clock::wall_clock())
             .into_iter()
             .collect()
     }
@@ -356,7 +356,7 @@ impl ProxyMetrics {
             direct: self.sum(|shard| &shard.direct_connections),
         };
         self.untrusted_proxies
-            .detect(totals, weir_io::clock::wall_clock())
+            .detect(totals, weir_telemetry::clock::wall_clock())
     }
 
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
@@ -531,8 +531,8 @@ mod tests {
     use http::StatusCode;
     use rand::SeedableRng;
     use rand::rngs::SmallRng;
+    use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
     use weir_node::admission::WaitLog as _;
-    use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
     use super::*;
 

@@ -24,7 +24,7 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, Span
 use rand::Rng;
 
 use super::access_log::{Outcome, Verdict};
-use weir_settings::config::Config;
+use weir_config::Config;
 
 /// Longest wait for the last spans of a node that stops.
 const LAST_SPANS_MAX: Duration = Duration::from_secs(2);
@@ -101,7 +101,7 @@ impl RequestTracer {
     /// Sends what waits, and takes nothing more; blocks, but not for long.
     pub(crate) fn finish(&self) {
         if let Err(error) = self.provider.shutdown_with_timeout(LAST_SPANS_MAX) {
-            weir_io::log::warn!(%error, "failed to export the remaining spans at shutdown");
+            weir_telemetry::log::warn!(%error, "failed to export the remaining spans at shutdown");
         }
     }
 }
@@ -128,9 +128,9 @@ impl opentelemetry_sdk::trace::SpanExporter for Collector {
         let outcome = self.exporter.export(batch).await;
         match (self.fails.swap(outcome.is_err(), Relaxed), &outcome) {
             (false, Err(error)) => {
-                weir_io::log::warn!(%error, "failed to export spans to `tracing.endpoint`; dropping spans");
+                weir_telemetry::log::warn!(%error, "failed to export spans to `tracing.endpoint`; dropping spans");
             }
-            (true, Ok(())) => weir_io::log::info!("span export recovered"),
+            (true, Ok(())) => weir_telemetry::log::info!("span export recovered"),
             _ => {}
         }
         outcome

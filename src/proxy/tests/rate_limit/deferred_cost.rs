@@ -62,7 +62,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
             let usage = gateway
                 .shared
                 .limiter()
-                .adjust(0, key, nothing, weir_io::clock::wall_clock());
+                .adjust(0, key, nothing, weir_telemetry::clock::wall_clock());
             assert_eq!(usage.used[..], [5]);
         })
         .await;

@@ -4,7 +4,7 @@ use crate::tests::auth::jwt::get;
 use crate::tests::*;
 use bytes::Bytes;
 use http_body_util::Empty;
-use weir_io::clock::wall_clock;
+use weir_telemetry::clock::wall_clock;
 
 fn start(upstream: &Upstream, keys: &str) -> Gateway {
     let rules = format!("limits: {{explain_denials: true, headers: both}}\nrules: [{{name: r, {keys}}}]\n");

@@ -326,7 +326,7 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
             }
             let target = response.text().split(' ').nth(1).unwrap();
             assert!(
-                path.contains("/.") || target == weir_settings::path::rooted(&path),
+                path.contains("/.") || target == weir_config::request::path::rooted(&path),
                 "seed {seed}: {path}"
             );
             for steps in SERVERS {

@@ -5,7 +5,7 @@ use tokio::sync::Notify;
 use super::load_balancing::Server;
 use crate::tests::*;
 use crate::upstream::discovery::services::ServiceAddresses;
-use weir_settings::config::{Layer, Surroundings};
+use weir_config::{Layer, Surroundings};
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const SERVICE: &str = "service:shop/cart:80";

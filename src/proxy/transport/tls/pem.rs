@@ -12,7 +12,7 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use weir_tls::without_byte_order_marks;
 
 use super::TlsError;
-use weir_settings::config::PemSource;
+use weir_config::PemSource;
 
 /// Largest file: four times the bundle of all public authorities.
 const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -38,7 +38,7 @@ impl Renewal {
             Ok(has_changed) => {
                 self.fault = None;
                 if has_changed {
-                    weir_io::log::info!(upstream, "certificates reloaded");
+                    weir_telemetry::log::info!(upstream, "certificates reloaded");
                     self.metrics.reloaded(ReloadOutcome::Changed);
                 }
                 return;
@@ -48,7 +48,7 @@ impl Renewal {
         if self.fault.as_ref().is_some_and(|fault| fault.why == why) {
             return;
         }
-        weir_io::log::warn!(
+        weir_telemetry::log::warn!(
             upstream,
             error = why,
             "certificate reload failed; keeping the previous certificates"

@@ -17,7 +17,7 @@ use tokio_rustls::rustls::server::{self, NoServerSessionStorage};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::server::{StartHandshake, TlsStream};
-use weir_settings::config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
+use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
 use weir_tls::{ClientVerifier, explain};
 
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];

@@ -13,7 +13,7 @@ use super::expiry::EndWarnings;
 use super::reload_status::Renewal;
 use super::server::Terminator;
 use crate::telemetry::metrics::{CertificateReading, ProxyMetrics};
-use weir_settings::config::ListenerConfig;
+use weir_config::ListenerConfig;
 
 /// How often the files are read: their content is compared, so a swapped symlink of a mounted secret is seen, and
 /// no resolution of timestamps matters.
@@ -169,10 +169,10 @@ impl Follower {
 fn warn_of_end(path: &Path, left: Duration) {
     let file = path.display();
     if left.is_zero() {
-        weir_io::log::error!(%file, "certificate expired; clients reject it");
+        weir_telemetry::log::error!(%file, "certificate expired; clients reject it");
     } else {
         let hours = left.as_secs() / 3600;
-        weir_io::log::warn!(%file, hours, "certificate expires soon");
+        weir_telemetry::log::warn!(%file, hours, "certificate expires soon");
     }
 }
 

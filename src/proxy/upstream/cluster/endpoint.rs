@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use crate::upstream::discovery::address::Address;
-use weir_settings::config::Target;
+use weir_config::Target;
 
 /// One address of a target. The counts are of all workers.
 #[derive(Debug)]

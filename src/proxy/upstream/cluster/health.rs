@@ -1,6 +1,6 @@
 //! Derives an endpoint's health from consecutive health check results. Pure.
 
-use weir_settings::config::HealthConfig;
+use weir_config::HealthConfig;
 
 /// What the checks of one endpoint say. It is taken to be healthy until the first has ended: a node that starts
 /// serves at once, and learns within one check.

@@ -7,7 +7,7 @@ use crate::upstream::discovery::services::ServiceAddresses;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
-use weir_settings::config::{DnsConfig, UpstreamConfig};
+use weir_config::{DnsConfig, UpstreamConfig};
 
 /// Most upstreams that have metrics of their own: each takes some twenty lines of a scrape.
 pub(crate) const READINGS_MAX: usize = 1000;
@@ -100,7 +100,7 @@ impl Upstreams {
 
 #[cfg(test)]
 mod tests {
-    use weir_settings::config::Config;
+    use weir_config::Config;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use weir_settings::config::EjectionConfig;
+use weir_config::EjectionConfig;
 
 /// When one endpoint was left out, and how often in a row.
 #[derive(Clone, Copy, Debug, Default)]

@@ -22,7 +22,7 @@ use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
 use crate::upstream::discovery::dns;
 use crate::upstream::discovery::dns::Resolution;
-use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
+use weir_config::{UpstreamConfig, UpstreamProtocol};
 
 /// One upstream, as the node sees it.
 pub(crate) struct UpstreamState {
@@ -194,7 +194,7 @@ impl UpstreamState {
         }
         if self.change(|endpoints| endpoints.eject(endpoint, now())) {
             self.ejections.fetch_add(1, Relaxed);
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 upstream = self.config.name,
                 endpoint = endpoint.name,
                 "endpoint ejected after consecutive failures"

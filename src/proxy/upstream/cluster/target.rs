@@ -7,8 +7,8 @@ use http::{HeaderValue, Method, Request, Uri, header};
 use hyper::body::Body;
 
 use crate::protocol::headers::hop_by_hop::has;
-use weir_settings::config::{Target, UpstreamConfig, UpstreamProtocol};
-use weir_settings::path::below;
+use weir_config::request::path::below;
+use weir_config::{Target, UpstreamConfig, UpstreamProtocol};
 
 /// A target, ready to be addressed.
 pub(crate) struct TargetInfo {
@@ -128,7 +128,7 @@ mod tests {
     use http_body_util::Empty;
 
     use super::*;
-    use weir_settings::config::Config;
+    use weir_config::Config;
 
     fn target(url: &str) -> TargetInfo {
         let yaml = format!("node_id: a\nupstreams: [{{name: u, targets: ['{url}']}}]\n");

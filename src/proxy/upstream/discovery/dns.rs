@@ -19,9 +19,9 @@ use super::address;
 use super::address::Address;
 use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
 use crate::upstream::cluster::state::UpstreamState;
+use weir_config::{DnsConfig, UpstreamConfig};
 use weir_io::resolver::{NameServers, Target, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
-use weir_settings::config::{DnsConfig, UpstreamConfig};
 
 /// When to look up a name next. Pure.
 #[derive(Clone, Copy, Debug)]
@@ -140,7 +140,7 @@ pub(crate) async fn keep_up(
             },
         };
         if let Some(error) = failed.as_deref().filter(|_| schedule.failures == 0) {
-            weir_io::log::warn!(
+            weir_telemetry::log::warn!(
                 upstream = state.config.name,
                 name,
                 error,
@@ -176,7 +176,7 @@ pub(crate) async fn keep_up(
 fn update(state: &UpstreamState, target: usize, name: &str, addresses: &[Address]) {
     if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
         let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
-        weir_io::log::info!(
+        weir_telemetry::log::info!(
             upstream = state.config.name,
             name,
             ?addresses,

@@ -11,7 +11,7 @@ use std::time::Instant;
 use tokio::sync::watch;
 
 use crate::upstream::cluster::state::UpstreamState;
-use weir_settings::config::UpstreamConfig;
+use weir_config::UpstreamConfig;
 
 /// The addresses of services, by the texts that name them as targets: `service:NAMESPACE/NAME:PORT`. One that is missing has
 /// none.
@@ -41,7 +41,7 @@ impl Followed {
         }
         let (state, target) = (&self.state, self.target);
         if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
-            weir_io::log::debug!(
+            weir_telemetry::log::debug!(
                 upstream = state.config.name,
                 service = self.service,
                 ?addresses,

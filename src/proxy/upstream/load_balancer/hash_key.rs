@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use http::{HeaderMap, Uri, header};
 
 use super::ring_hash::hash_of;
+use weir_config::HashBy;
+use weir_config::request::path::{EscapedSlashes, normalize};
 use weir_core::limit::FormText;
-use weir_settings::config::HashBy;
-use weir_settings::path::{EscapedSlashes, normalize};
 
 /// What requests may be sorted by.
 pub(crate) struct Sorted<'r> {

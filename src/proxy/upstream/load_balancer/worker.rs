@@ -26,7 +26,7 @@ use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect;
 use crate::upstream::pool::endpoint_pool::{Pool, Reserved};
 use crate::upstream::timeouts::Timeouts;
-use weir_settings::config::{Balance, UpstreamProtocol};
+use weir_config::{Balance, UpstreamProtocol};
 
 /// One upstream as one worker sees it.
 pub(crate) struct Upstream {
@@ -139,7 +139,7 @@ impl Upstream {
         if self.complained.get().is_none_or(is_late) {
             self.complained.set(Some(now));
             let upstream = &self.state.config.name;
-            weir_io::log::warn!(upstream, %error, "upstream requests are failing");
+            weir_telemetry::log::warn!(upstream, %error, "upstream requests are failing");
         }
     }
 

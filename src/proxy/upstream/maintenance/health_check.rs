@@ -23,7 +23,7 @@ use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::dial;
-use weir_settings::config::HealthConfig;
+use weir_config::HealthConfig;
 
 /// What checks send as User-Agent, so that servers can tell them from requests.
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir-health-check");
@@ -79,8 +79,8 @@ async fn watch(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
         if !is_ours && state.change(|endpoints| endpoints.checked(&endpoint, passed, Instant::now())) {
             let (upstream, endpoint) = (&state.config.name, &endpoint.name);
             match outcome {
-                Ok(()) => weir_io::log::info!(upstream, endpoint, "endpoint is healthy"),
-                Err(error) => weir_io::log::warn!(upstream, endpoint, %error, "endpoint is unhealthy"),
+                Ok(()) => weir_telemetry::log::info!(upstream, endpoint, "endpoint is healthy"),
+                Err(error) => weir_telemetry::log::warn!(upstream, endpoint, %error, "endpoint is unhealthy"),
             }
         }
         // So that nodes that started together do not check together.

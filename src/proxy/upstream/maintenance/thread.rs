@@ -38,7 +38,7 @@ impl Attendance {
         let (upstreams, metrics) = (Arc::clone(upstreams), Arc::clone(metrics));
         let run = move || spawn_tasks(&upstreams, &metrics);
         let thread = BackgroundThread::spawn("weir-upstreams", run, |error| {
-            weir_io::log::error!(%error, "failed to start upstream maintenance: DNS resolution, health checks and certificate reloads \
+            weir_telemetry::log::error!(%error, "failed to start upstream maintenance: DNS resolution, health checks and certificate reloads \
              are disabled");
         })?;
         Ok(Some(Self { _thread: thread }))

@@ -19,8 +19,8 @@ use crate::upstream::client::socket::{UpstreamStream, Wire};
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
+use weir_config::Target;
 use weir_io::sockets::is_of_this_machine;
-use weir_settings::config::Target;
 
 impl Ticket {
     /// Opens a connection, for as long as the configuration allows.

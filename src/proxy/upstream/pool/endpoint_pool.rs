@@ -20,7 +20,7 @@ use crate::upstream::client::pending_queue::Queue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{Slot, UpstreamState};
 use crate::upstream::cluster::target::{Speaks, TargetInfo};
-use weir_settings::config::Balance;
+use weir_config::Balance;
 
 /// A connection is not used in the last second before its server would end it, or in the last half of less: a request may be
 /// on its way for so long.

@@ -39,7 +39,7 @@ use crate::upstream::pool::endpoint_pool::{Pool, Reserved, Ticket};
 use crate::upstream::pool::lease::{Connection, Lease};
 use crate::upstream::pool::pinned::{Personal, asks_to_sign_in, signs_in};
 use crate::upstream::timeouts::Timeouts;
-use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
+use weir_config::{UpstreamConfig, UpstreamProtocol};
 
 /// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
 /// maximum, so that requests that failed together are not retried together.

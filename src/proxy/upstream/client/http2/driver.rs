@@ -101,7 +101,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
             polled
         });
         if let Err(error) = ended.await {
-            weir_io::log::debug!(%error, "upstream connection closed");
+            weir_telemetry::log::debug!(%error, "upstream connection closed");
         }
     }
 
@@ -111,7 +111,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
         match &mut self.keepalive {
             Some(keepalive) if polled.is_pending() => {
                 ready!(keepalive.poll_expired(has_read, cx));
-                weir_io::log::debug!("upstream connection did not answer a PING");
+                weir_telemetry::log::debug!("upstream connection did not answer a PING");
                 Poll::Ready(Ok(()))
             }
             _ => polled,

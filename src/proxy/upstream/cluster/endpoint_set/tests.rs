@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::*;
-use weir_settings::config::Config;
+use weir_config::Config;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,0 +1,418 @@
+//! The reference against the readers: the same keys, values and defaults.
+
+mod empty_values;
+mod secrets;
+mod tables;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::json_schema::{json_of, json_schema};
+use crate::Config;
+use crate::diagnostics::error::ConfigErrors;
+use crate::schema::forms::Form;
+use crate::schema::setting::{Absent, Key, Settings};
+use crate::schema::values::{Values, share};
+use crate::sections::root::ROOT;
+use crate::tests::examples;
+use weir_rules::{
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
+    WithoutShare,
+};
+
+/// No key is like it, so that the readers answer with all that they know.
+const UNKNOWN: &str = "a-key-that-no-section-will-ever-have";
+
+/// A document as YAML 1.2 has it, where `off` is a text.
+fn yaml(text: &str) -> Value {
+    serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true }).unwrap()
+}
+
+/// A configuration in which every section exists.
+pub(super) fn every_section() -> Value {
+    yaml(include_str!("every-section.yaml"))
+}
+
+pub(super) fn read(document: &Value) -> Result<Config, ConfigErrors> {
+    Config::from_yaml("test", &document.to_string())
+}
+
+/// Every section with its path, such as `rules[]`; each once.
+fn sections() -> Vec<(String, &'static Settings)> {
+    fn add(path: &str, section: &'static Settings, all: &mut Vec<(String, &'static Settings)>) {
+        if all.iter().any(|(_, known)| known.name == section.name) {
+            return;
+        }
+        all.push((path.to_owned(), section));
+        for key in section.all_keys() {
+            for (infix, below) in key.values.sections() {
+                add(&join(path, &format!("{}{infix}", key.name)), below, all);
+            }
+        }
+    }
+    let mut all = Vec::new();
+    add("", &ROOT, &mut all);
+    all
+}
+
+pub(super) fn join(path: &str, key: &str) -> String {
+    if path.is_empty() {
+        key.to_owned()
+    } else {
+        format!("{path}.{key}")
+    }
+}
+
+/// Writes `value` at `path`, making what is missing on the way. Of a list it takes the element that has most of the path.
+/// Returns where it was written, as errors say it.
+pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
+    let steps: Vec<_> = path.split('.').collect();
+    let mut place = String::new();
+    let mut node = document;
+    for (index, step) in steps.iter().enumerate() {
+        let (name, is_list) = step
+            .strip_suffix("[]")
+            .map_or((*step, false), |name| (name, true));
+        place = join(&place, name);
+        if !node.is_object() {
+            *node = json!({});
+        }
+        node = &mut node[name];
+        if is_list {
+            if !node.is_array() {
+                *node = json!([{}]);
+            }
+            let elements = node.as_array_mut().unwrap();
+            let rest = &steps[index + 1..];
+            let best = (0..elements.len())
+                .rev()
+                .max_by_key(|at| depth(&elements[*at], rest))
+                .unwrap_or(0);
+            place = format!("{place}[{best}]");
+            node = &mut elements[best];
+        }
+    }
+    *node = value;
+    place
+}
+
+/// How many of these steps exist below `node`; a text has fewer than none.
+fn depth(node: &Value, steps: &[&str]) -> usize {
+    let Some((step, rest)) = steps.split_first() else {
+        return 1;
+    };
+    let below = node.get(step.trim_end_matches("[]"));
+    usize::from(node.is_object())
+        + below.map_or(0, |below| match below.as_array() {
+            Some(elements) => 1 + elements.iter().map(|one| depth(one, rest)).max().unwrap_or(0),
+            None => 1 + depth(below, rest),
+        })
+}
+
+/// What the readers say of the key at `place`, or of what is in it.
+pub(super) fn complaints(document: &Value, place: &str) -> Vec<String> {
+    let errors = read(document).err();
+    let errors = errors.iter().flat_map(|errors| errors.as_slice());
+    let concerned = errors.filter(|error| {
+        let below = error.key.strip_prefix(place);
+        below.is_some_and(|below| below.is_empty() || below.starts_with('['))
+    });
+    concerned
+        .map(|error| format!("{}; {}", error.problem, error.remedy))
+        .collect()
+}
+
+/// The keys that the readers know in the section at `path`: they name them beside one that they do not know.
+fn known_to_readers(path: &str) -> BTreeSet<String> {
+    let mut document = every_section();
+    let place = put(&mut document, &join(path, UNKNOWN), json!("x"));
+    let said = complaints(&document, &place).concat();
+    let (_, keys) = said.split_once("valid keys are ").unwrap_or_else(|| {
+        panic!("no reader opens `{path}`, which src/config/sections has as a section: {said:?}")
+    });
+    keys.split(", ").map(str::to_owned).collect()
+}
+
+#[test]
+fn the_reference_has_the_keys_that_the_readers_ask_for() {
+    let mut differences = Vec::new();
+    for (path, section) in sections() {
+        let read = known_to_readers(&path);
+        let described: BTreeSet<_> = section.all_keys().map(|key| key.name.to_owned()).collect();
+        for key in read.difference(&described) {
+            differences.push(format!(
+                "`{}` is read and has no reference: add `key(\"{key}\", …)` to the section `{}` in \
+                 src/config/sections, then run scripts/reference",
+                join(&path, key),
+                section.name
+            ));
+        }
+        for key in described.difference(&read) {
+            differences.push(format!(
+                "no reader asks for `{}`: remove it from the section `{}` in src/config/sections",
+                join(&path, key),
+                section.name
+            ));
+        }
+    }
+    assert!(differences.is_empty(), "\n{}", differences.join("\n"));
+}
+
+/// Every key of every section, with its path.
+pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
+    let sections = sections().into_iter();
+    let keys = sections.flat_map(|(path, section)| {
+        let keys = section.all_keys();
+        keys.map(move |key| (join(&path, key.name), key))
+    });
+    keys.filter(|(_, key)| key.in_file)
+}
+
+#[test]
+fn a_default_that_is_written_changes_nothing() {
+    for (path, key) in keys() {
+        let Absent::Is(default) = key.absent else { continue };
+        let (mut with, mut without) = (every_section(), every_section());
+        put(&mut with, &path, json_of(default));
+        // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
+        put(&mut without, &path, Value::Null);
+        remove_nulls(&mut without);
+        let (with, without) = (read(&with), read(&without));
+        let with = with.unwrap_or_else(|errors| panic!("`{path}: {default}`: {errors}"));
+        let without = without.unwrap_or_else(|errors| panic!("without `{path}`: {errors}"));
+        assert!(with == without, "`{path}` is not `{default}` by default");
+    }
+}
+
+#[test]
+fn every_setting_that_stands_once_is_shown_in_the_configuration() {
+    fn hidden(section: &Settings, path: &str) -> Vec<String> {
+        let keys = section.all_keys().filter(|key| key.value.is_none());
+        let hidden = keys.flat_map(|key| match key.values {
+            // Shown with each route.
+            _ if key.name == "all_routes" => Vec::new(),
+            Values::Keys(below) => hidden(below, &join(path, key.name)),
+            _ => vec![join(path, key.name)],
+        });
+        hidden.collect()
+    }
+    let hidden = hidden(&ROOT, "");
+    assert!(
+        hidden.is_empty(),
+        "say where the configuration has it, by `value`: {hidden:?}"
+    );
+}
+
+#[test]
+fn the_core_starts_from_the_same_defaults() {
+    let config = read(&every_section()).unwrap();
+    assert_eq!(config.sync.significance, Significance::default());
+    assert_eq!(config.sync.mode, SyncMode::default());
+    assert_eq!(config.sync.frame_version, FRAME_VERSION_NEWEST);
+    assert_eq!(config.limits.headers, HeaderSettings::default());
+    assert_eq!(config.limits.overflow, Overflow::default());
+    assert_eq!(config.limits.ip_prefixes, IpPrefixes::default());
+    assert_eq!(config.limits.name_bytes, NAME_BYTES_MAX);
+    assert_eq!(config.bounded.when_without_share, WithoutShare::default());
+}
+
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(entries) => {
+            entries.retain(|_, value| !value.is_null());
+            entries.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(values) => values.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
+/// Values to try: those that are right, those that are not, and those that only the readers know to be wrong.
+#[derive(Default)]
+struct Samples {
+    right: Vec<Value>,
+    wrong: Vec<Value>,
+    out_of_range: Vec<Value>,
+}
+
+impl Samples {
+    fn of(values: &Values) -> Self {
+        let mut samples = Self::default();
+        match values {
+            Values::Text(Form { fits, misfits, .. }) => {
+                samples.right = fits.iter().map(|text| json_of(text)).collect();
+                samples.wrong = misfits.iter().map(|text| Value::from(*text)).collect();
+            }
+            Values::Words(words) => {
+                samples.right = words.iter().map(|word| json_of(word)).collect();
+                samples
+                    .right
+                    .extend(words.contains(&"off").then_some(json!(false)));
+                samples.right.extend(words.contains(&"on").then_some(json!(true)));
+                samples.wrong = vec![json!("no-such-word")];
+            }
+            Values::Boolean => {
+                samples.right = vec![json!(true), json!(false)];
+                samples.wrong = vec![json!("maybe")];
+            }
+            Values::Integer(low, high) => {
+                samples.right = vec![json!(low), json!(high)];
+                samples.wrong = vec![json!("x"), json!(1.5)];
+                let beside = [low.checked_sub(1), high.checked_add(1)];
+                samples
+                    .wrong
+                    .extend(beside.into_iter().flatten().map(|number| json!(number)));
+            }
+            Values::Bytes(low, high) => {
+                samples = Self::of(&Values::Integer(*low, *high));
+                samples.right.push(json!(format!("{high} B")));
+                samples.wrong.push(json!("1m"));
+            }
+            Values::Share(low, high) => {
+                let (low, high) = (share(*low), share(*high));
+                samples.right = vec![json!(low), json!(high)];
+                samples.wrong = vec![json!(high + 0.001), json!(low - 0.001), json!("x")];
+            }
+            Values::Duration(low, high) => {
+                samples.right = vec![json!(low), json!(high)];
+                samples.wrong = vec![json!("1"), json!("1 parsec")];
+                samples.out_of_range = beside(low, high);
+            }
+            Values::Either(several) => {
+                let all: Vec<_> = several.iter().map(Self::of).collect();
+                samples.right = all.iter().flat_map(|one| one.right.clone()).collect();
+                // Some take any text, and all others refuse an empty one.
+                let refuses = |one: &Self| !one.wrong.is_empty();
+                samples.wrong.extend(all.iter().all(refuses).then(|| json!("")));
+            }
+            Values::List(item) => {
+                let item = Self::of(item);
+                samples.right = item.right.iter().map(|value| json!([value])).collect();
+                samples.right.extend(item.right);
+                samples.wrong = item.wrong.iter().map(|value| json!([value])).collect();
+                samples.wrong.extend(item.wrong);
+            }
+            Values::Keys(_) | Values::ListOfKeys(_) | Values::ByName(_) => samples.wrong = vec![json!("x")],
+            Values::Anything => samples.right = vec![json!("x"), json!({ "x": 1 })],
+        }
+        samples
+    }
+}
+
+/// Durations just outside of a range.
+fn beside(low: &str, high: &str) -> Vec<Value> {
+    let parse = |text: &str| humantime::parse_duration(text).unwrap();
+    let step = std::time::Duration::from_micros(1);
+    let below = parse(low).checked_sub(step);
+    let beside = below.into_iter().chain([parse(high) + step]);
+    beside
+        .map(|duration| json!(humantime::format_duration(duration).to_string()))
+        .collect()
+}
+
+#[test]
+fn different_values_of_a_setting_give_different_configurations() {
+    let mut ignored = Vec::new();
+    for (path, key) in keys().filter(|(_, key)| !matches!(key.values, Values::Anything)) {
+        let mut values = Samples::of(&key.values).right;
+        // `off` and `false`, or a value and a list of it, are the same.
+        let mut seen = BTreeSet::new();
+        values.retain(|value| {
+            seen.insert(
+                value
+                    .to_string()
+                    .replace("false", "off")
+                    .replace(['[', ']', '"'], ""),
+            )
+        });
+        let mut configs = values.into_iter().filter_map(|value| {
+            let mut document = every_section();
+            put(&mut document, &path, value);
+            read(&document).ok()
+        });
+        let (Some(first), Some(second)) = (configs.next(), configs.next()) else {
+            continue;
+        };
+        if first == second && configs.all(|config| config == first) {
+            ignored.push(path);
+        }
+    }
+    assert_eq!(ignored, [""; 0]);
+}
+
+#[test]
+fn schema_and_readers_take_and_refuse_the_same_values() {
+    let schema = Schema::new();
+    let mut differences = Vec::new();
+    for (path, key) in keys() {
+        let samples = Samples::of(&key.values);
+        let mut judge = |value: &Value, by_readers: bool, by_schema: bool| {
+            let mut document = every_section();
+            let place = put(&mut document, &path, value.clone());
+            let complaints = complaints(&document, &place);
+            let refusal = schema.refuses(&document);
+            if complaints.is_empty() != by_readers {
+                differences.push(format!("`{path}: {value}`: the readers say {complaints:?}"));
+            }
+            if refusal.is_none() != by_schema {
+                differences.push(format!("`{path}: {value}`: the schema says {refusal:?}"));
+            }
+        };
+        samples.right.iter().for_each(|value| judge(value, true, true));
+        samples.wrong.iter().for_each(|value| judge(value, false, false));
+        samples
+            .out_of_range
+            .iter()
+            .for_each(|value| judge(value, false, true));
+    }
+    assert!(differences.is_empty(), "\n{}", differences.join("\n"));
+}
+
+/// The schema in another's validator.
+struct Schema {
+    schemas: boon::Schemas,
+    index: boon::SchemaIndex,
+}
+
+impl Schema {
+    fn new() -> Self {
+        let mut compiler = boon::Compiler::new();
+        compiler.add_resource("weir.json", json_schema()).unwrap();
+        let mut schemas = boon::Schemas::new();
+        let index = compiler.compile("weir.json", &mut schemas);
+        let index = index.unwrap_or_else(|error| panic!("no JSON Schema: {error:#}"));
+        Self { schemas, index }
+    }
+
+    /// Why it refuses `document`, if it does.
+    fn refuses(&self, document: &Value) -> Option<String> {
+        let result = self.schemas.validate(document, self.index);
+        result.err().map(|error| format!("{error:#}"))
+    }
+}
+
+#[test]
+fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
+    let schema = Schema::new();
+    for (name, text) in examples() {
+        let document = yaml(&text);
+        assert_eq!(schema.refuses(&document), None, "{name}");
+    }
+    for slip in [
+        "lisen: 127.0.0.1:80",
+        "rules: [{windows: [5/minute]}]",
+        "rules: {name: a, windows: [5/minute]}",
+        "rules: [{name: a, windows: [5/minit]}]",
+        "sync: {mode: gosip}",
+        "sync: {tick: 100}",
+        "proxy: {workers: 0}",
+        "upstreams: [{name: a, targets: [127.0.0.1:9000]}]",
+        "routes: [{name: a, upstream: a, matches: [{methods: get}]}]",
+        "ratelimit: {domains: [{domain: d, descriptors: [{key: a, descriptors: [{kee: b}]}]}]}",
+        "cluster: {key: secret}",
+    ] {
+        let document = yaml(slip);
+        assert!(schema.refuses(&document).is_some(), "{slip}");
+    }
+}

@@ -1,0 +1,24 @@
+//! The only place where this crate reads the clocks.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: it reads the clock for what decides"
+)]
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+use weir_telemetry::clock::since_epoch;
+
+/// For how long something is so.
+pub(crate) fn now() -> Instant {
+    Instant::now()
+}
+
+/// What people read in a Lease: the time of day with six places, as its `MicroTime` wants it.
+pub(crate) fn time_of_day() -> String {
+    let micros = i64::try_from(since_epoch().as_micros()).unwrap_or(i64::MAX);
+    format!(
+        "{:.6}",
+        Timestamp::from_microsecond(micros).unwrap_or(Timestamp::MAX)
+    )
+}

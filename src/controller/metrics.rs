@@ -1,0 +1,159 @@
+//! The controller's metrics, and the problems that `weir status` shows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use weir_kubernetes::{Kind, Unenforced};
+use weir_telemetry::log::warn;
+use weir_telemetry::metrics::{Metric, counter, gauge};
+
+use crate::client::ErrorKind;
+
+/// Counters of the talk with the API server.
+#[derive(Debug, Default)]
+pub struct ApiserverMetrics {
+    restarts: [AtomicU64; Kind::ALL.len()],
+    statuses: AtomicU64,
+    services: AtomicU64,
+    /// By what the request was about. Few, and never on the way of a client's request.
+    errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
+    is_writer: AtomicBool,
+    has_copy: AtomicBool,
+    forbidden: Mutex<BTreeSet<Kind>>,
+    /// Sorted by kind and name.
+    unenforced: Mutex<Vec<Unenforced>>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ApiserverMetrics {
+    /// What a scrape has of them. A new metric is an entry here.
+    pub const METRICS: &[Metric<Self>] = &[
+        gauge(
+            "kubernetes_writer",
+            &[],
+            "Whether this node is the elected leader that writes statuses and Services",
+            |it, to| to.one(it.is_writer.load(Relaxed)),
+        ),
+        gauge(
+            "kubernetes_copy_in_use",
+            &[],
+            "Whether resources are served from the object cache because they could not be listed",
+            |it, to| to.one(it.has_copy.load(Relaxed)),
+        ),
+        gauge(
+            "kubernetes_unenforced",
+            &["objects"],
+            "Resources with a limit or access rule that is not enforced as written, by resource type",
+            |it, to| {
+                let unenforced = locked(&it.unenforced);
+                for kind in Kind::ALL {
+                    let count = unenforced.iter().filter(|one| one.kind == kind).count();
+                    to.of([kind.resource().plural], count as u64);
+                }
+            },
+        ),
+        gauge(
+            "kubernetes_forbidden",
+            &[],
+            "Required resource types that this node may not list or watch",
+            |it, to| to.one(locked(&it.forbidden).len() as u64),
+        ),
+        counter(
+            "kubernetes_watches_restarted",
+            &["objects"],
+            "Watch restarts, by resource type",
+            |it, to| {
+                for (kind, count) in Kind::ALL.into_iter().zip(&it.restarts) {
+                    to.of([kind.resource().plural], count.load(Relaxed));
+                }
+            },
+        ),
+        counter(
+            "kubernetes_statuses_written",
+            &[],
+            "Resource status updates written by this node",
+            |it, to| to.one(it.statuses.load(Relaxed)),
+        ),
+        counter(
+            "kubernetes_services_written",
+            &[],
+            "Services created, updated or deleted by this node",
+            |it, to| to.one(it.services.load(Relaxed)),
+        ),
+        counter(
+            "kubernetes_errors",
+            &["objects", "error"],
+            "Failed API server requests, by resource type and error",
+            |it, to| {
+                for ((objects, kind), count) in &*locked(&it.errors) {
+                    to.of([*objects, kind.label()], *count);
+                }
+            },
+        ),
+    ];
+
+    /// The required resource types that this node may not list or watch.
+    #[must_use]
+    pub fn forbidden(&self) -> Vec<&'static str> {
+        locked(&self.forbidden)
+            .iter()
+            .map(|kind| kind.resource().plural)
+            .collect()
+    }
+
+    /// The first object with a limit or access rule that is not enforced as written, and the number of such objects.
+    #[must_use]
+    pub fn unenforced(&self) -> Option<(Unenforced, usize)> {
+        let unenforced = locked(&self.unenforced);
+        Some((unenforced.first()?.clone(), unenforced.len()))
+    }
+
+    pub(crate) fn set_forbidden(&self, kinds: BTreeSet<Kind>) {
+        *locked(&self.forbidden) = kinds;
+    }
+
+    /// Stores the objects that are not enforced as written, and logs those that are new or changed.
+    pub(crate) fn set_unenforced(&self, current: &[Unenforced]) {
+        let previous = std::mem::replace(&mut *locked(&self.unenforced), current.to_vec());
+        for one in current {
+            let found =
+                previous.binary_search_by(|other| (other.kind, &other.name).cmp(&(one.kind, &one.name)));
+            if found.ok().and_then(|index| previous.get(index)) != Some(one) {
+                let (kind, name, problem) = (one.kind.resource().kind, &one.name, &one.message);
+                warn!(kind, %name, problem, "limit or access rule is not enforced as written");
+            }
+        }
+    }
+
+    pub(crate) fn restarted(&self, kind: Kind) {
+        if let Some(at) = Kind::ALL.iter().position(|other| *other == kind) {
+            self.restarts[at].fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn wrote_status(&self) {
+        self.statuses.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn wrote_service(&self) {
+        self.services.fetch_add(1, Relaxed);
+    }
+
+    /// A request about `objects` failed.
+    pub(crate) fn failed(&self, objects: &'static str, kind: ErrorKind) {
+        *locked(&self.errors).entry((objects, kind)).or_default() += 1;
+    }
+
+    pub(crate) fn set_writer(&self, is_writer: bool) {
+        self.is_writer.store(is_writer, Relaxed);
+    }
+
+    pub(crate) fn set_cache_in_use(&self, is_in_use: bool) {
+        self.has_copy.store(is_in_use, Relaxed);
+    }
+}

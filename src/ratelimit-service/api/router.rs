@@ -1,0 +1,171 @@
+//! Authentication and routing on the rate limit listener of `weir run`.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use http::header::{ALLOW, AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use http::{Method, Request, Response, StatusCode, Version};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
+use sha2::{Digest as _, Sha256};
+use tokio::time::timeout;
+use tonic::Code as GrpcCode;
+use tonic::body::Body;
+
+use super::check::CheckRequest;
+use super::{check, grpc};
+
+use crate::decision::request_log::RequestLog;
+use crate::decision::state::Judge;
+use crate::metrics::{Api, Outcome};
+use crate::server::listener::REQUEST_TIMEOUT;
+use weir_node::http::cross_site;
+
+/// Largest body of `POST /v1/check`.
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Authenticates requests and passes them to their API.
+pub(crate) struct Router {
+    judge: Arc<Judge>,
+    /// What is compared in place of the token: the time that takes tells nothing of it.
+    token: Option<[u8; 32]>,
+    /// Whether only this machine reaches it.
+    on_loopback: bool,
+    is_ready: IsReady,
+}
+
+impl Router {
+    pub(crate) fn new(
+        judge: Arc<Judge>,
+        token: Option<&str>,
+        address: SocketAddr,
+        is_ready: IsReady,
+    ) -> Self {
+        Self {
+            judge,
+            token: token.map(|token| Sha256::digest(token).into()),
+            on_loopback: address.ip().is_loopback(),
+            is_ready,
+        }
+    }
+
+    /// Answers one request. The waits of a check have the gateway's bounds; all else ends within [`REQUEST_TIMEOUT`].
+    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
+        let log = match request.uri().path() {
+            grpc::HEALTH_CHECK => RequestLog::default(),
+            _ => RequestLog::new(request.headers()),
+        };
+        let response = self.dispatch(request, &log).await;
+        log.finished(&response);
+        response
+    }
+
+    async fn dispatch(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
+        let version = request.version();
+        let api = match request.uri().path() {
+            "/v1/check" => Api::Check,
+            grpc::SHOULD_RATE_LIMIT | grpc::HEALTH_CHECK if version == Version::HTTP_2 => Api::Envoy,
+            _ if grpc::is_grpc(request.headers()) && version == Version::HTTP_2 => {
+                return grpc::refuse(GrpcCode::Unimplemented, "unknown gRPC method");
+            }
+            _ => {
+                let message = "path not found: use `/v1/check`, or Envoy's rate limit service over HTTP/2";
+                return check::refuse(StatusCode::NOT_FOUND, message);
+            }
+        };
+        let is_health = request.uri().path() == grpc::HEALTH_CHECK;
+        if !is_health && !self.admits(request.headers()) {
+            self.judge.metrics.asked(api, Outcome::Unauthorized);
+            return unauthorized(api);
+        }
+        // A question counts, a GET too: no page may have a browser use up what others have left.
+        if api == Api::Check
+            && self.token.is_none()
+            && cross_site::may_be_from_page(version, request.headers(), self.on_loopback)
+        {
+            self.judge.metrics.asked(api, Outcome::Unauthorized);
+            let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \
+             browser must send the key in `X-Weir-Key`";
+            return check::refuse(StatusCode::FORBIDDEN, message);
+        }
+        if api == Api::Check {
+            return self.check(request, log).await;
+        }
+        let answer = async {
+            if is_health {
+                let is_ready = (self.is_ready)();
+                return grpc::health(is_ready, is_ready, request).await;
+            }
+            grpc::should_rate_limit(&self.judge, request, log).await
+        };
+        timeout(REQUEST_TIMEOUT, answer).await.unwrap_or_else(|_| {
+            self.judge.metrics.asked(api, Outcome::Malformed);
+            grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out")
+        })
+    }
+
+    async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
+        let malformed = |status, message: &str| {
+            self.judge.metrics.asked(Api::Check, Outcome::Malformed);
+            check::refuse(status, message)
+        };
+        let question = match *request.method() {
+            Method::GET | Method::HEAD => {
+                CheckRequest::from_query(request.uri().query().unwrap_or_default(), request.headers())
+            }
+            Method::POST => match timeout(
+                REQUEST_TIMEOUT,
+                Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
+            )
+            .await
+            {
+                Err(_) => return malformed(StatusCode::REQUEST_TIMEOUT, "request timed out"),
+                Ok(Ok(body)) => CheckRequest::from_json(&body.to_bytes()),
+                Ok(Err(_)) => {
+                    let message = format!("request body is incomplete or exceeds {} bytes", BODY_BYTES_MAX);
+                    return malformed(StatusCode::PAYLOAD_TOO_LARGE, &message);
+                }
+            },
+            _ => {
+                let mut refusal = malformed(
+                    StatusCode::METHOD_NOT_ALLOWED,
+                    "method not allowed: use GET, HEAD or POST",
+                );
+                refusal
+                    .headers_mut()
+                    .insert(ALLOW, HeaderValue::from_static("GET, HEAD, POST"));
+                return refusal;
+            }
+        };
+        match question {
+            Ok(question) => question.answer(&self.judge, log).await,
+            Err(why) => malformed(StatusCode::BAD_REQUEST, &why.to_string()),
+        }
+    }
+
+    /// Whether the caller has the token, if one is needed.
+    fn admits(&self, headers: &HeaderMap) -> bool {
+        let Some(token) = &self.token else { return true };
+        let given = headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        given.is_some_and(|given| <[u8; 32]>::from(Sha256::digest(given)) == *token)
+    }
+}
+
+fn unauthorized(api: Api) -> Response<Body> {
+    let message =
+        "missing or invalid token: send `Authorization: Bearer TOKEN` with the value of `ratelimit.token`";
+    match api {
+        Api::Envoy => grpc::refuse(GrpcCode::Unauthenticated, message),
+        Api::Check => {
+            let mut refusal = check::refuse(StatusCode::UNAUTHORIZED, message);
+            let headers = refusal.headers_mut();
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            refusal
+        }
+    }
+}
+
+/// Whether the node takes requests: what the health service says.
+pub type IsReady = Arc<dyn Fn() -> bool + Send + Sync>;

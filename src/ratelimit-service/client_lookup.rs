@@ -1,0 +1,173 @@
+//! Finds the identity and the counter key that a rule uses for a client's name.
+
+use crate::client_lookup;
+use crate::validation::Unanswerable;
+use std::net::IpAddr;
+use thiserror::Error;
+use weir_config::Config;
+use weir_config::request::path::{PathError, RequestPath};
+use weir_core::limit::{
+    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limiter, RowKey, Rule, UnixMillis,
+};
+
+/// The clients of a node, by its configuration and by what it has counted.
+#[derive(Clone, Copy)]
+pub struct Clients<'n> {
+    /// What it has counted, and whom.
+    pub limiter: &'n Limiter,
+    /// The configuration in force.
+    pub config: &'n Config,
+    /// Now.
+    pub now: UnixMillis,
+}
+
+/// Why a name stands for no client.
+#[derive(Debug, Error)]
+pub enum NoClient {
+    /// It stands for several.
+    #[error(
+        "{count} clients are shown as `{name}`: select one by its `key` from `weir limits top \
+         --json`"
+    )]
+    Ambiguous {
+        /// What was given.
+        name: String,
+        /// How many.
+        count: usize,
+    },
+    /// The rule counts by path.
+    #[error("invalid path `{0}`: {1}")]
+    NoPath(String, PathError),
+    /// The rule counts by something that cannot be given so.
+    #[error(
+        "rule `{rule}` counts by `{by}`: use the client name from `weir limits top` on this node, or \
+         the `key` from `weir limits top --json`"
+    )]
+    NotNamed {
+        /// The rule.
+        rule: String,
+        /// What it counts by.
+        by: String,
+    },
+}
+
+impl Clients<'_> {
+    /// The key that `rule` counts the client `name` under; without a name, all of them.
+    ///
+    /// # Errors
+    /// [`NoClient`].
+    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
+        let shown = name.map_or(Ok(None), |name| self.shown_as(rule, name))?;
+        shown.map_or_else(|| self.hashed(rule, name), Ok)
+    }
+
+    /// Whether this node knows of hits of `key` in a window of `rule` that runs, or of its tokens, slots or ban.
+    #[must_use]
+    pub fn has_counted(&self, rule: &Rule, key: KeyHash) -> bool {
+        let mut rows = rule.counted_windows().map(|window| RowKey {
+            rule: rule.id(window.period),
+            window: window.period.window_at(self.now),
+            key,
+        });
+        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.uses_other_limit(rule, key)
+    }
+
+    fn uses_other_limit(&self, rule: &Rule, key: KeyHash) -> bool {
+        if rule.has_only_windows() {
+            return false;
+        }
+        let rules = self.limiter.rules();
+        let Some((place, _)) = rules.iter().find(|(_, known)| known.name == rule.name) else {
+            return false;
+        };
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        let states = self.limiter.peek(&[charge], self.now).windows;
+        states
+            .iter()
+            .any(|state| state.is_ban() || !state.is_window() && state.remaining < state.limit)
+    }
+
+    /// As `weir limits top` of this node names it. That may be less than the client has said of itself.
+    fn shown_as(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, NoClient> {
+        let mut keys = self.limiter.names().keys(name);
+        keys.retain(|key| self.has_counted(rule, *key));
+        match *keys {
+            [] => Ok(None),
+            [key] => Ok(Some(key)),
+            _ => Err(NoClient::Ambiguous {
+                name: name.to_owned(),
+                count: keys.len(),
+            }),
+        }
+    }
+
+    /// As the rule would count it, if it came now.
+    fn hashed(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
+        let path;
+        let identity = match (&rule.count_by, name) {
+            (CountBy::Path, Some(name)) => {
+                let read = RequestPath::try_new(name, self.config.routing.escaped_slashes);
+                path = read.map_err(|error| NoClient::NoPath(name.to_owned(), error))?;
+                Identity::Path(path.counted())
+            }
+            (CountBy::Route, Some(name)) => Identity::Route(name),
+            (CountBy::Upstream, Some(name)) => Identity::Upstream(name),
+            _ => {
+                let identity = identity(rule, name.map(str::as_bytes), self.config.limits.ip_prefixes);
+                identity.map_err(|_| NoClient::NotNamed {
+                    rule: rule.name.clone(),
+                    by: rule.count_by.to_string(),
+                })?
+            }
+        };
+        let key = IdentityHasher::new(self.config.identity_key()).hash(&identity);
+        self.limiter.names().record(key, &identity);
+        Ok(key)
+    }
+}
+
+/// Who `key` is to a rule of the file: the same as for a request that the proxy forwards.
+pub(super) fn identity<'k>(
+    rule: &Rule,
+    key: Option<&'k [u8]>,
+    prefixes: IpPrefixes,
+) -> Result<Identity<'k>, Unanswerable> {
+    let name = || rule.name.clone();
+    let by = rule.count_by.to_string();
+    match (&rule.count_by, key) {
+        (CountBy::All, _) => Ok(Identity::All),
+        (CountBy::Ip, Some(key)) => {
+            let address = std::str::from_utf8(key)
+                .ok()
+                .and_then(|text| text.parse::<IpAddr>().ok());
+            let address = address.ok_or_else(|| Unanswerable::NoAddress(name()))?;
+            Ok(rule.prefixes(prefixes).identity(address))
+        }
+        (CountBy::Header(_), Some(key)) => Ok(Identity::Header(key)),
+        (CountBy::Cookie(_), Some(key)) => Ok(Identity::Cookie(key)),
+        (CountBy::Consumer, Some(key)) => match std::str::from_utf8(key) {
+            Ok(consumer) => Ok(Identity::Consumer(consumer)),
+            Err(_) => Err(Unanswerable::KeyMissing { rule: name(), by }),
+        },
+        (CountBy::Ip | CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer | CountBy::Path, None) => {
+            Err(Unanswerable::KeyMissing { rule: name(), by })
+        }
+        _ => Err(Unanswerable::NotAskable { rule: name(), by }),
+    }
+}
+
+/// Who `key` is to a rule of the file, as for `POST /v1/check`. `None` where the rule counts everybody together.
+///
+/// # Errors
+/// Why it is nobody, in a sentence.
+pub fn identity_of<'k>(
+    rule: &Rule,
+    key: Option<&'k [u8]>,
+    prefixes: IpPrefixes,
+) -> Result<Identity<'k>, String> {
+    client_lookup::identity(rule, key, prefixes).map_err(|error| error.to_string())
+}

@@ -1,0 +1,109 @@
+//! Debug events for requests to the rate limit service, correlated by `request_id`.
+//!
+//! The key of a check and the values of descriptors may be secrets and are never logged. Neither are parse errors, which quote the request.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use http::{HeaderMap, Response};
+
+use super::answer::{ServiceAnswer, Status};
+use crate::descriptors::tree::Entry;
+use weir_telemetry::log::{debug, debug_enabled, truncated};
+
+const TARGET: &str = "weir::request::ratelimit";
+
+/// The events of one request. The default logs nothing.
+#[derive(Clone, Default)]
+pub(crate) struct RequestLog {
+    /// `None` unless debug logging was enabled when the request arrived.
+    id: Option<Arc<str>>,
+}
+
+impl RequestLog {
+    /// Uses the caller's `X-Request-Id`, or a sequence number if there is none.
+    #[inline]
+    pub(crate) fn new(headers: &HeaderMap) -> Self {
+        Self {
+            id: debug_enabled().then(|| request_id(headers)),
+        }
+    }
+
+    /// Logs the decision for each of `descriptors`. A check of a rule has neither those nor a `domain`.
+    #[inline]
+    pub(crate) fn decided<'e>(
+        &self,
+        answer: &ServiceAnswer,
+        domain: Option<&str>,
+        mut descriptors: impl Iterator<Item = &'e [Entry]>,
+    ) {
+        if let Some(id) = &self.id {
+            log_decision(id, answer, domain, &mut descriptors);
+        }
+    }
+
+    /// Logs the final status, also of a request that was rejected before any decision.
+    #[inline]
+    pub(crate) fn finished<B>(&self, response: &Response<B>) {
+        if let Some(id) = &self.id {
+            log_status(id, response.status().as_u16(), response.headers());
+        }
+    }
+}
+
+#[cold]
+fn request_id(headers: &HeaderMap) -> Arc<str> {
+    static SEQUENCE: AtomicU64 = AtomicU64::new(1);
+    let given = headers.get("x-request-id").and_then(|id| id.to_str().ok());
+    match given.filter(|id| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic())) {
+        Some(id) => truncated(id).into(),
+        None => format!("ratelimit-{}", SEQUENCE.fetch_add(1, Relaxed)).into(),
+    }
+}
+
+#[cold]
+fn log_decision(
+    request_id: &str,
+    answer: &ServiceAnswer,
+    domain: Option<&str>,
+    descriptors: &mut dyn Iterator<Item = &[Entry]>,
+) {
+    for (descriptor, status) in answer.statuses.iter().enumerate() {
+        let keys = descriptors.next().map(|entries| {
+            let keys: Vec<_> = entries.iter().map(|(key, _)| truncated(key)).collect();
+            keys.join(",")
+        });
+        debug!(
+            target: TARGET,
+            request_id,
+            domain = domain.map(truncated),
+            descriptor,
+            keys = keys.as_deref().map(truncated),
+            rule = [&status.rule, &status.name].into_iter().find(|name| !name.is_empty()),
+            outcome = outcome(answer, status),
+            reason = status.is_over.then_some(answer.reason),
+            window = status.window.map(|window| window.label()),
+            limit = status.window.map(|window| window.limit),
+            remaining = status.window.map(|window| window.remaining),
+            reset_seconds = status.window.map(|window| window.reset_seconds),
+            "rate limit decision"
+        );
+    }
+}
+
+fn outcome(answer: &ServiceAnswer, status: &Status) -> &'static str {
+    match status.window {
+        _ if status.is_over => "denied",
+        None if status.is_unlimited => "unlimited",
+        None => "no-limit",
+        Some(_) if answer.is_denied && answer.is_atomic => "not-counted",
+        Some(_) => "admitted",
+    }
+}
+
+#[cold]
+fn log_status(request_id: &str, status: u16, headers: &HeaderMap) {
+    // Only errors have it in the headers; a successful call has it in the trailers.
+    let grpc_status = headers.get("grpc-status").and_then(|code| code.to_str().ok());
+    debug!(target: TARGET, request_id, status, grpc_status, "request finished");
+}

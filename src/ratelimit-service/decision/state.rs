@@ -1,0 +1,195 @@
+//! The state that all APIs decide with: the limiter, the metrics, and the rules of the active configuration generation.
+
+use crate::envoy_stats::Stats;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use http::HeaderMap;
+
+use super::limit_names::LimitNames;
+use super::rule_selection::Selection;
+use crate::descriptors::matcher::Descriptors;
+use crate::descriptors::tree::Tree;
+use crate::metrics::RatelimitMetrics;
+use crate::protocol::unit::Unit;
+use crate::validation::Unanswerable;
+use weir_config::Config;
+use weir_config::request::path::EscapedSlashes;
+use weir_core::limit::{
+    Decision, HeaderNames, HeaderSettings, IdentityHasher, IpPrefixes, Limiter, Outcome, Period, Rules,
+    SyncMode, headers,
+};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters};
+
+/// The shard of the decision counters. The threads of the service share one, like its other metrics.
+pub(crate) const SHARD: usize = 0;
+
+/// The rules and settings of one configuration generation.
+pub(crate) struct Edition {
+    /// `None` until `weir ratelimit` has a valid configuration.
+    descriptors: Option<Descriptors>,
+    pub(super) rules: Rules,
+    pub(crate) counters: RuleCounters,
+    pub(crate) selection: Selection,
+    /// See [`Config::lists_ignored_by_descriptors`].
+    ignored_list: Option<&'static str>,
+    request_rules: Vec<(Period, usize)>,
+    header_names: Arc<HeaderNames>,
+    header_settings: HeaderSettings,
+    pub(crate) prefixes: IpPrefixes,
+    pub(crate) slashes: EscapedSlashes,
+}
+
+impl Edition {
+    /// The limiter already has the rules of `config`.
+    fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneInputs>) -> Self {
+        let limiter = decider.limiter();
+        let rules = limiter.rules();
+        let tree = match standalone {
+            Some(standalone) => standalone.tree.load_full(),
+            None => Some(Arc::new(Tree::from_config(&config.ratelimit.domains))),
+        };
+        let hidden = rules
+            .iter()
+            .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let request_rules = hidden.filter_map(|(place, rule)| Some((rule.windows.first()?.period, place)));
+        Self {
+            request_rules: request_rules.collect(),
+            selection: Selection::new(config, &rules),
+            ignored_list: config.lists_ignored_by_descriptors().next(),
+            descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
+            rules,
+            counters: decider.rule_counters(),
+            header_names: limiter.header_names(),
+            header_settings: config.limits.headers,
+            prefixes: config.limits.ip_prefixes,
+            slashes: config.routing.escaped_slashes,
+        }
+    }
+
+    pub(crate) fn descriptors(&self) -> Result<&Descriptors, Unanswerable> {
+        self.descriptors.as_ref().ok_or(Unanswerable::NoConfiguration)
+    }
+
+    /// Returns whether the rule at `place` can enforce a limit per `unit` that comes with a request.
+    pub(crate) fn takes_limit(&self, place: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
+        self.rules.get(place).is_some_and(|rule| {
+            rule.mode.unwrap_or(cluster_mode) != SyncMode::Bounded
+                && matches!(*rule.windows, [window] if Unit::of(window.period) == Some(unit))
+        })
+    }
+
+    /// Returns the place of the hidden rule for other limits per `period` that come with a request.
+    pub(crate) fn request_rule(&self, period: Period) -> Option<usize> {
+        let found = self.request_rules.iter().find(|(known, _)| *known == period);
+        found.map(|(_, place)| *place)
+    }
+}
+
+/// Decides the calls of all APIs.
+pub(crate) struct Judge {
+    pub(super) decider: Decider,
+    pub(super) hasher: IdentityHasher,
+    pub(super) edition: ArcSwap<Edition>,
+    pub(crate) metrics: Arc<RatelimitMetrics>,
+    /// Of all of Envoy's calls.
+    pub(super) descriptors_counted: AtomicU64,
+    pub(super) limit_names: LimitNames,
+    /// Set in `weir ratelimit`.
+    pub(super) standalone: Option<StandaloneInputs>,
+}
+
+impl Judge {
+    pub(crate) fn new(
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        config: &Config,
+        standalone: Option<StandaloneInputs>,
+    ) -> Self {
+        let metrics = standalone
+            .as_ref()
+            .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
+
+        let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
+        let judge = Self {
+            edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_ref())),
+            metrics,
+            descriptors_counted: AtomicU64::new(0),
+            limit_names: LimitNames::default(),
+            hasher: IdentityHasher::new(config.identity_key()),
+            decider,
+            standalone,
+        };
+        judge.report_envoy_use(config);
+        judge
+    }
+
+    /// Applies `config`. The limiter has its rules already.
+    pub(crate) fn follow(&self, config: &Config) {
+        self.report_envoy_use(config);
+        let edition = Edition::new(config, &self.decider, self.standalone.as_ref());
+        self.edition.store(Arc::new(edition));
+    }
+
+    /// Records in the metrics whether any limit of `config` can apply to Envoy's calls.
+    fn report_envoy_use(&self, config: &Config) {
+        let serves_envoy = self.standalone.is_some() || !config.ratelimit.domains.is_empty();
+        self.metrics.set_serves_envoy(serves_envoy);
+    }
+
+    pub(crate) fn edition(&self) -> Arc<Edition> {
+        self.edition.load_full()
+    }
+
+    pub(crate) fn tree(&self) -> Option<Arc<Tree>> {
+        Some(Arc::clone(&self.edition.load().descriptors.as_ref()?.tree))
+    }
+
+    pub(crate) fn limiter(&self) -> &Arc<Limiter> {
+        self.decider.limiter()
+    }
+
+    /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
+    pub(crate) fn report_ignored_list(&self, edition: &Edition) {
+        if let Some(list) = edition.ignored_list {
+            self.metrics.incomplete(|| format!("`{list}` to descriptors"));
+        }
+    }
+}
+
+impl Edition {
+    /// Returns the rate limit headers of all enforced limits.
+    pub(crate) fn headers(&self, mut decision: Decision, glance: Decision) -> HeaderMap {
+        let mut map = HeaderMap::new();
+        if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, glance.outcome) {
+            let window = decision.windows.len() + window;
+            decision.outcome = Outcome::Denied { window };
+        }
+        decision.windows.extend(glance.windows);
+        headers::apply(&decision, &self.header_names, self.header_settings, &mut map);
+        map
+    }
+}
+
+/// The variables that change responses. The default is the behavior of `weir run`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Behavior {
+    pub(crate) shadow_mode: bool,
+    pub(crate) quota_mode: bool,
+    pub(crate) dynamic_metadata: bool,
+    /// While one descriptor is over its limit, the others of the call are not counted.
+    pub(crate) stop_increment: bool,
+    /// The names of the headers for the limit, the remaining hits and the reset.
+    pub(crate) headers: Option<[String; 3]>,
+}
+
+/// The parts of `weir ratelimit` that decisions use.
+pub(crate) struct StandaloneInputs {
+    pub(crate) behavior: Behavior,
+    pub(crate) metrics: Arc<RatelimitMetrics>,
+    pub(crate) stats: Arc<Stats>,
+    /// The latest valid configuration.
+    pub(crate) tree: Arc<ArcSwapOption<Tree>>,
+}

@@ -1,0 +1,268 @@
+//! The configured descriptors, and how a request's descriptor is matched against them. Pure.
+//!
+//! Matching follows envoyproxy/ratelimit (`GetLimit` in src/config/config_impl.go): for each entry an exact value wins,
+//! then patterns in configuration order, then the key alone. There is no backtracking, and a limit applies only to
+//! descriptors that end at its level.
+//!
+//! Nodes are stored flat and nothing recurses, because Envoy Gateway can nest over a thousand levels.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use super::wildcard::Pattern;
+use serde_json::{Map, Value};
+use weir_config::{DescriptorConfig, DescriptorLimit, DomainConfig};
+use weir_core::limit::{Period, Rule};
+
+/// The key and value of one descriptor entry.
+pub(crate) type Entry = (String, String);
+
+/// The descriptors of all domains.
+#[derive(Debug, Default)]
+pub struct Tree {
+    domains: HashMap<String, NodeId>,
+    nodes: Vec<Node>,
+    rules: Vec<Rule>,
+}
+
+/// A domain or descriptor in a [`Tree`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NodeId(usize);
+
+/// One configured descriptor, without its children. The key of a domain is its name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Descriptor {
+    pub(crate) key: String,
+    pub(crate) value: Option<String>,
+    pub(crate) share_threshold: bool,
+    pub(crate) value_to_metric: bool,
+    pub(crate) policy: Option<Policy>,
+}
+
+/// The limit of a descriptor and its options.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Policy {
+    pub(crate) amount: Amount,
+    /// The name that callers see, and that `replaces` refers to.
+    pub(crate) name: String,
+    pub(crate) replaces: Vec<String>,
+    pub(crate) shadow_mode: bool,
+    pub(crate) quota_mode: bool,
+    pub(crate) detailed_metric: bool,
+    pub(crate) metadata: Map<String, Value>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Amount {
+    #[default]
+    Unlimited,
+    /// Zero requests per period.
+    Zero(Period),
+    /// An index into [`Tree::rules`].
+    Rule(usize),
+}
+
+#[derive(Debug)]
+struct Node {
+    parent: Option<NodeId>,
+    descriptor: Descriptor,
+    /// This descriptor or one above it has `share_threshold`.
+    is_shared: bool,
+    children: HashMap<String, Values>,
+    patterns: Vec<(Wildcard, NodeId)>,
+}
+
+/// The children that have the same key.
+#[derive(Debug, Default)]
+struct Values {
+    exact: HashMap<String, NodeId>,
+    any: Option<NodeId>,
+}
+
+#[derive(Debug)]
+enum Wildcard {
+    Value {
+        key: String,
+        pattern: Pattern,
+    },
+    /// The key has a wildcard too, so the pattern covers `KEY_VALUE`.
+    KeyAndValue(Pattern),
+}
+
+/// A sibling has the same key and value.
+#[derive(Debug)]
+pub(crate) struct Duplicate;
+
+impl Tree {
+    /// Builds the tree of a Weir configuration, which has been validated.
+    pub(crate) fn from_config(domains: &[DomainConfig]) -> Self {
+        let mut tree = Self::default();
+        for domain in domains {
+            let root = tree.add_domain(&domain.name);
+            let mut pending = vec![(root, &domain.descriptors)];
+            while let Some((parent, children)) = pending.pop() {
+                for child in children {
+                    let descriptor = tree.convert(child);
+                    pending.extend(
+                        tree.add(parent, descriptor)
+                            .ok()
+                            .map(|id| (id, &child.descriptors)),
+                    );
+                }
+            }
+        }
+        tree
+    }
+
+    fn convert(&mut self, config: &DescriptorConfig) -> Descriptor {
+        let limit = match &config.limit {
+            DescriptorLimit::None => None,
+            DescriptorLimit::Unlimited => Some((Amount::Unlimited, &None)),
+            DescriptorLimit::Nothing { period, name } => Some((Amount::Zero(*period), name)),
+            DescriptorLimit::Rule { rule, name } => Some((self.add_rule(Rule::clone(rule)), name)),
+        };
+        Descriptor {
+            key: config.key.clone(),
+            value: config.value.clone(),
+            share_threshold: config.options.share_threshold,
+            value_to_metric: false,
+            policy: limit.map(|(amount, name)| Policy {
+                amount,
+                name: name.clone().unwrap_or_default(),
+                replaces: config.options.replaces.clone(),
+                shadow_mode: config.shadow,
+                quota_mode: config.options.quota_mode,
+                ..Policy::default()
+            }),
+        }
+    }
+
+    /// Returns the domain `name`, after adding it if it is new.
+    pub(crate) fn add_domain(&mut self, name: &str) -> NodeId {
+        self.domain(name).unwrap_or_else(|| {
+            let descriptor = Descriptor {
+                key: name.to_owned(),
+                ..Descriptor::default()
+            };
+            let id = self.push(None, descriptor);
+            self.domains.insert(name.to_owned(), id);
+            id
+        })
+    }
+
+    pub(crate) fn add_rule(&mut self, rule: Rule) -> Amount {
+        self.rules.push(rule);
+        Amount::Rule(self.rules.len() - 1)
+    }
+
+    /// Adds `descriptor` as the last child of `parent`.
+    pub(crate) fn add(&mut self, parent: NodeId, descriptor: Descriptor) -> Result<NodeId, Duplicate> {
+        let id = NodeId(self.nodes.len());
+        let node = &mut self.nodes[parent.0];
+        let values = node.children.entry(descriptor.key.clone()).or_default();
+        match &descriptor.value {
+            None if values.any.is_none() => values.any = Some(id),
+            // A pattern is an exact value too: Envoy Gateway sends the `*` of a wildcard host name literally.
+            Some(value) if !values.exact.contains_key(value) => drop(values.exact.insert(value.clone(), id)),
+            _ => return Err(Duplicate),
+        }
+        node.patterns
+            .extend(Wildcard::of(&descriptor).map(|wildcard| (wildcard, id)));
+        Ok(self.push(Some(parent), descriptor))
+    }
+
+    fn push(&mut self, parent: Option<NodeId>, descriptor: Descriptor) -> NodeId {
+        self.nodes.push(Node {
+            parent,
+            is_shared: descriptor.share_threshold || parent.is_some_and(|id| self.nodes[id.0].is_shared),
+            descriptor,
+            children: HashMap::new(),
+            patterns: Vec::new(),
+        });
+        NodeId(self.nodes.len() - 1)
+    }
+
+    /// The rules that count the limits of the descriptors.
+    #[must_use]
+    pub fn rules(&self) -> &[Rule] {
+        &self.rules
+    }
+
+    pub(crate) fn has_domains(&self) -> bool {
+        !self.domains.is_empty()
+    }
+
+    pub(crate) fn domain(&self, name: &str) -> Option<NodeId> {
+        self.domains.get(name).copied()
+    }
+
+    /// Returns the descriptor whose limit applies to `entries`.
+    pub(crate) fn find(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &Policy)> {
+        let id = entries
+            .iter()
+            .try_fold(domain, |parent, entry| self.child(parent, entry))?;
+        Some((id, self.nodes[id.0].descriptor.policy.as_ref()?))
+    }
+
+    fn child(&self, parent: NodeId, (key, value): &Entry) -> Option<NodeId> {
+        let node = &self.nodes[parent.0];
+        let values = node.children.get(key);
+        let by_pattern = || {
+            let mut patterns = node.patterns.iter();
+            patterns
+                .find(|(wildcard, _)| wildcard.matches(key, value))
+                .map(|(_, id)| *id)
+        };
+        let exact = values.and_then(|values| values.exact.get(value).copied());
+        exact.or_else(by_pattern).or(values.and_then(|values| values.any))
+    }
+
+    /// Returns the domain and the descriptors down to `id`.
+    pub(crate) fn path(&self, id: NodeId) -> Vec<&Descriptor> {
+        let upwards = std::iter::successors(Some(id), |id| self.nodes[id.0].parent);
+        let mut path: Vec<_> = upwards.map(|id| &self.nodes[id.0].descriptor).collect();
+        path.reverse();
+        path
+    }
+
+    /// Returns the entries that identify the counter of `entries`, which matched `id`. With `share_threshold`, the
+    /// pattern stands for the value.
+    pub(crate) fn counted_entries<'e>(&self, id: NodeId, entries: &'e [Entry]) -> Cow<'e, [Entry]> {
+        if !self.nodes[id.0].is_shared {
+            return Cow::Borrowed(entries);
+        }
+        let levels = entries.iter().zip(self.path(id).into_iter().skip(1));
+        let counted = levels.map(|((key, value), descriptor)| match descriptor.share_threshold {
+            true => (key.clone(), descriptor.value.clone().unwrap_or_default()),
+            false => (key.clone(), value.clone()),
+        });
+        counted.collect()
+    }
+
+    /// Returns every descriptor that has a limit.
+    pub(crate) fn policies(&self) -> impl Iterator<Item = (NodeId, &Policy)> {
+        let nodes = self.nodes.iter().enumerate();
+        nodes.filter_map(|(index, node)| Some((NodeId(index), node.descriptor.policy.as_ref()?)))
+    }
+}
+
+impl Wildcard {
+    fn of(descriptor: &Descriptor) -> Option<Self> {
+        let Descriptor { key, value, .. } = descriptor;
+        match value {
+            Some(value) if !key.contains('*') => Some(Self::Value {
+                key: key.clone(),
+                pattern: Pattern::new(value)?,
+            }),
+            Some(value) => Pattern::new(&format!("{key}_{value}")).map(Self::KeyAndValue),
+            None => Pattern::new(key).map(Self::KeyAndValue),
+        }
+    }
+
+    fn matches(&self, key: &str, value: &str) -> bool {
+        match self {
+            Self::Value { key: own, pattern } => own == key && pattern.matches(value),
+            Self::KeyAndValue(pattern) => pattern.matches(&format!("{key}_{value}")),
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! The statistics of envoyproxy/ratelimit under their statsd names (src/stats/manager_impl.go).
+
+use std::collections::{HashMap, HashSet};
+use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use crate::descriptors::tree::{Descriptor, Entry, Tree};
+use weir_core::limit::UnixMillis;
+use weir_telemetry::clock::wall_clock;
+
+/// Most keys that contain values from requests. Further ones are counted under the configured key.
+const REQUEST_KEYS_MAX: usize = 32_768;
+/// Most keys in all.
+const KEYS_MAX: usize = 4 * REQUEST_KEYS_MAX;
+/// In a full table, keys from requests make room after this time without a call. It far exceeds scrape and flush intervals.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// The least time between two searches for idle keys, which calls wait for.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// Longer keys are cut.
+const KEY_BYTES_MAX: usize = 2048;
+/// Response times are kept in whole milliseconds, as in the original. Slower calls count as this many.
+const RESPONSE_MILLIS_MAX: usize = 250;
+
+/// The statsd name of the response time.
+pub(super) const RESPONSE_TIME: &str = "ratelimit_server.ShouldRateLimit.response_time";
+
+/// A counter of each limit.
+#[derive(Clone, Copy)]
+pub(crate) enum LimitStat {
+    TotalHits,
+    OverLimit,
+    NearLimit,
+    WithinLimit,
+    ShadowMode,
+    TotalNegativeHits,
+    DomainNotFound,
+}
+
+pub(super) const LIMIT_STATS: [&str; 7] = [
+    "total_hits",
+    "over_limit",
+    "near_limit",
+    "within_limit",
+    "shadow_mode",
+    "total_negative_hits",
+    "domain_not_found",
+];
+
+/// A counter of the whole service.
+#[derive(Clone, Copy)]
+pub(crate) enum ServiceStat {
+    TotalRequests,
+    ServiceError,
+    ConfigLoadSuccess,
+    ConfigLoadError,
+    GlobalShadowMode,
+}
+
+const SERVICE_STATS: [&str; 5] = [
+    "ratelimit_server.ShouldRateLimit.total_requests",
+    "ratelimit.service.call.should_rate_limit.service_error",
+    "ratelimit.service.config_load_success",
+    "ratelimit.service.config_load_error",
+    "ratelimit.service.global_shadow_mode",
+];
+
+/// The counters of one key, such as `edge.path_/login`.
+#[derive(Default)]
+pub(crate) struct LimitStats {
+    counts: [AtomicU64; LIMIT_STATS.len()],
+    used_at: AtomicU64,
+}
+
+#[derive(Default)]
+struct Limits {
+    by_key: HashMap<Arc<str>, Arc<LimitStats>>,
+    /// The keys of the configured descriptors, whose counters are never evicted.
+    configured: HashSet<String>,
+    swept_at: UnixMillis,
+}
+
+/// All statistics.
+pub(crate) struct Stats {
+    near_limit_ratio: f32,
+    limits: RwLock<Limits>,
+    service: [AtomicU64; SERVICE_STATS.len()],
+    response_millis: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
+    response_micros: AtomicU64,
+}
+
+/// The hits of one descriptor, and the count after them.
+#[derive(Clone, Copy)]
+pub(crate) struct Hit {
+    pub(crate) hits: u64,
+    pub(crate) count: u64,
+    pub(crate) limit: u64,
+    pub(crate) is_over: bool,
+    pub(crate) shadow_mode: bool,
+}
+
+impl Stats {
+    pub(super) fn new(near_limit_ratio: f32) -> Self {
+        Self {
+            near_limit_ratio,
+            limits: RwLock::default(),
+            service: Default::default(),
+            response_millis: std::array::from_fn(|_| AtomicU64::new(0)),
+            response_micros: AtomicU64::new(0),
+        }
+    }
+
+    /// Removes the counters of the descriptors that `tree` no longer has.
+    pub(super) fn configure(&self, tree: &Tree) {
+        let keys = tree.policies().map(|(node, _)| configured_key(&tree.path(node)));
+        self.set_configured(keys.collect());
+    }
+
+    fn set_configured(&self, keys: HashSet<String>) {
+        let limits = &mut *self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        for removed in limits.configured.difference(&keys) {
+            limits.by_key.remove(removed.as_str());
+        }
+        limits.configured = keys;
+    }
+
+    pub(crate) fn count(&self, stat: ServiceStat) {
+        self.service[stat as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn responded(&self, time: Duration) {
+        self.count(ServiceStat::TotalRequests);
+        let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
+        self.response_millis[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
+        self.response_micros
+            .fetch_add(weir_telemetry::metrics::micros(time), Relaxed);
+    }
+
+    /// Returns the counters of a limit that matched `entries`. `path` starts with the domain.
+    pub(crate) fn of_limit(
+        &self,
+        path: &[&Descriptor],
+        entries: &[Entry],
+        is_detailed: bool,
+    ) -> Arc<LimitStats> {
+        let Some((domain, levels)) = path.split_first() else {
+            return Arc::default();
+        };
+        let shows_value =
+            |level: &Descriptor| (is_detailed || level.value_to_metric) && !level.share_threshold;
+        let detailed = levels.iter().any(|level| shows_value(level)).then(|| {
+            let parts = levels
+                .iter()
+                .zip(entries)
+                .map(|(level, (key, value))| match shows_value(level) {
+                    true => (
+                        &**key,
+                        Some(&**value).filter(|value| is_detailed || !value.is_empty()),
+                    ),
+                    false => (&**key, level.value.as_deref()),
+                });
+            key(&domain.key, parts)
+        });
+        self.by_key(detailed.as_deref(), wall_clock(), || configured_key(path))
+    }
+
+    /// Returns the counters of a descriptor whose limit came with the request.
+    pub(crate) fn of_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
+        let parts = entries
+            .iter()
+            .map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
+        self.by_key(Some(&key(domain, parts)), wall_clock(), || {
+            key(domain, entries.iter().map(|(key, _)| (&**key, None)))
+        })
+    }
+
+    pub(crate) fn of_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
+        self.by_key(Some(&key(domain, std::iter::empty())), wall_clock(), || {
+            "other".to_owned()
+        })
+    }
+
+    fn by_key(
+        &self,
+        of_request: Option<&str>,
+        now: UnixMillis,
+        configured: impl FnOnce() -> String,
+    ) -> Arc<LimitStats> {
+        let stats = of_request.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
+        let stats = stats
+            .or_else(|| self.find_or_add(&configured(), KEYS_MAX, now))
+            .unwrap_or_default();
+        stats.used_at.store(now.0, Relaxed);
+        stats
+    }
+
+    fn find_or_add(&self, key: &str, keys_max: usize, now: UnixMillis) -> Option<Arc<LimitStats>> {
+        let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner);
+        if let found @ Some(_) = limits.by_key.get(key) {
+            return found.cloned();
+        }
+        if limits.by_key.len() >= keys_max && !limits.is_sweep_due(now) {
+            return None;
+        }
+        drop(limits);
+        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        if limits.by_key.len() >= keys_max && limits.is_sweep_due(now) {
+            limits.evict_idle(now);
+        }
+        (limits.by_key.len() < keys_max).then(|| Arc::clone(limits.by_key.entry(key.into()).or_default()))
+    }
+
+    /// Splits the hits as the original does (`GetResponseDescriptorStatus` in src/limiter/base_limiter.go).
+    pub(crate) fn record(&self, stats: &LimitStats, hit: Hit) {
+        let Hit { hits, limit, .. } = hit;
+        // A denial can come from a peer's count that has not been replicated yet.
+        let after = if hit.is_over {
+            hit.count.max(limit + 1)
+        } else {
+            hit.count.min(limit)
+        };
+        let before = after.saturating_sub(hits);
+        let near = (limit as f32 * self.near_limit_ratio) as u64;
+        stats.add(LimitStat::TotalHits, hits);
+        stats.add(
+            LimitStat::NearLimit,
+            after.min(limit).saturating_sub(before.max(near)),
+        );
+        if hit.is_over {
+            let over = after - before.max(limit);
+            stats.add(LimitStat::OverLimit, over);
+            stats.add(LimitStat::ShadowMode, if hit.shadow_mode { over } else { 0 });
+        } else {
+            stats.add(LimitStat::WithinLimit, hits);
+        }
+    }
+
+    /// Returns the counters above zero, sorted by name.
+    pub(super) fn counters(&self) -> Vec<(String, u64)> {
+        // Copied first, so that a call that adds a key does not wait for the formatting.
+        let limits = self
+            .limits
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .by_key
+            .clone();
+        let mut counters: Vec<_> = above_zero(&SERVICE_STATS, &self.service)
+            .map(|(name, count)| (name.to_owned(), count))
+            .collect();
+        for (key, stats) in limits {
+            let key = sanitized(&key);
+            let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
+            counters.extend(above_zero(&LIMIT_STATS, &stats.counts).map(named));
+        }
+        counters.sort_unstable();
+        // Different keys can have the same sanitized name.
+        counters.dedup_by(|next, kept| {
+            let is_same = next.0 == kept.0;
+            kept.1 = kept.1.wrapping_add(if is_same { next.1 } else { 0 });
+            is_same
+        });
+        counters
+    }
+
+    /// Returns the number of calls for each whole number of milliseconds, and their total time.
+    pub(super) fn response_times(&self) -> (Vec<u64>, Duration) {
+        let counts = self.response_millis.iter().map(|count| count.load(Relaxed));
+        (
+            counts.collect(),
+            Duration::from_micros(self.response_micros.load(Relaxed)),
+        )
+    }
+}
+
+impl Limits {
+    fn is_sweep_due(&self, now: UnixMillis) -> bool {
+        !(self.swept_at..self.swept_at.plus(SWEEP_INTERVAL)).contains(&now)
+    }
+
+    fn evict_idle(&mut self, now: UnixMillis) {
+        self.swept_at = now;
+        let is_recent = |stats: &LimitStats| stats.used_at.load(Relaxed) > now.minus(IDLE_MAX).0;
+        self.by_key
+            .retain(|key, stats| is_recent(stats) || self.configured.contains(&**key));
+    }
+}
+
+impl LimitStats {
+    pub(crate) fn add(&self, stat: LimitStat, hits: u64) {
+        if hits > 0 {
+            self.counts[stat as usize].fetch_add(hits, Relaxed);
+        }
+    }
+}
+
+fn above_zero<'a>(
+    names: &'a [&'static str],
+    counts: &'a [AtomicU64],
+) -> impl Iterator<Item = (&'static str, u64)> + 'a {
+    let counts = names
+        .iter()
+        .zip(counts)
+        .map(|(name, count)| (*name, count.load(Relaxed)));
+    counts.filter(|(_, count)| *count > 0)
+}
+
+/// Returns the key of a descriptor as it is configured. `path` starts with the domain.
+fn configured_key(path: &[&Descriptor]) -> String {
+    let levels = path
+        .iter()
+        .skip(1)
+        .map(|level| (&*level.key, level.value.as_deref()));
+    key(path.first().map_or("", |domain| &domain.key), levels)
+}
+
+/// Returns `DOMAIN.KEY_VALUE.KEY`.
+pub(super) fn key<'a>(domain: &str, parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
+    let mut text = String::with_capacity(128);
+    let mut push = |part: &str| text.push_str(&part[..part.floor_char_boundary(KEY_BYTES_MAX - text.len())]);
+    push(domain);
+    for (key, value) in parts {
+        [".", key].into_iter().for_each(&mut push);
+        value
+            .into_iter()
+            .flat_map(|value| ["_", value])
+            .for_each(&mut push);
+    }
+    text
+}
+
+/// Replaces statsd's separators, and the dots in IPv4 addresses (`SanitizeStatName` in src/utils/utilities.go).
+fn sanitized(key: &str) -> String {
+    let mut text = key.replace(|c: char| matches!(c, ':' | '|') || c.is_control(), "_");
+    let mut start = 0;
+    while start < text.len() {
+        let mut ends = (start + 7..=start + 15).rev();
+        let is_address = |end: &usize| {
+            text.get(start..*end)
+                .is_some_and(|part| part.parse::<Ipv4Addr>().is_ok())
+        };
+        match text.as_bytes()[start]
+            .is_ascii_digit()
+            .then(|| ends.find(is_address))
+            .flatten()
+        {
+            Some(end) => {
+                let address = text[start..end].replace('.', "_");
+                text.replace_range(start..end, &address);
+                start = end;
+            }
+            None => start += 1,
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_year_of_new_values_and_descriptors_new_keys_are_counted_and_no_current_one_was_reset() {
+        let stats = Stats::new(0.8);
+        let hit = |value: Option<&str>, configured: &str, now| {
+            let found = stats.by_key(value, now, || configured.to_owned());
+            found.counts[LimitStat::TotalHits as usize].fetch_add(1, Relaxed) + 1
+        };
+        let day_of = |day: u64| UnixMillis(day * 86_400_000);
+        for day in 1..=365 {
+            let (now, descriptor) = (day_of(day), format!("d.day{day}"));
+            stats.set_configured([descriptor.as_str(), "d.user", "d.rare"].map(String::from).into());
+            assert_eq!(hit(None, &descriptor, now), 1);
+            assert_eq!(hit(Some("d.user_regular"), "d.user", now), day);
+            for user in 0..300 {
+                assert_eq!(hit(Some(&format!("d.user_{day}-{user}")), "d.user", now), 1);
+            }
+            if day == 1 {
+                hit(None, "d.rare", now);
+            }
+        }
+        assert_eq!(hit(None, "d.rare", day_of(365)), 2);
+        let keys = &stats.limits.read().unwrap().by_key;
+        assert!(
+            keys.len() <= REQUEST_KEYS_MAX && !keys.contains_key("d.user") && !keys.contains_key("d.day364")
+        );
+    }
+}

@@ -1,0 +1,271 @@
+//! The metrics of the rate limit service.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use weir_core::limit::{Rules, UnixMillis};
+use weir_node::DecisionCounts;
+use weir_node::admission::{ConfirmationWaits, LATENCY_BUCKETS, WaitEnd, WaitLog};
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::metrics::{Metric, counter, histogram};
+use weir_telemetry::problem::{Problem, Problems};
+
+/// An API of the service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Api {
+    /// Envoy's `ShouldRateLimit`.
+    Envoy,
+    /// `/v1/check`.
+    Check,
+}
+
+impl Api {
+    /// Every interface, in the order of [`RatelimitSnapshot::requests`].
+    pub const ALL: [Self; 2] = [Self::Envoy, Self::Check];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Envoy => "envoy",
+            Self::Check => "check",
+        }
+    }
+}
+
+/// The outcome of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It may pass, and was counted.
+    Admitted,
+    /// No limit applies.
+    Unlimited,
+    /// It is over a limit.
+    Denied,
+    /// It cannot be answered: it is malformed or too large, or came too slowly.
+    Malformed,
+    /// It came without the token.
+    Unauthorized,
+}
+
+impl Outcome {
+    /// Every outcome, in the order of [`RatelimitSnapshot::requests`].
+    pub const ALL: [Self; 5] = [
+        Self::Admitted,
+        Self::Unlimited,
+        Self::Denied,
+        Self::Malformed,
+        Self::Unauthorized,
+    ];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Admitted => "admitted",
+            Self::Unlimited => "unlimited",
+            Self::Denied => "denied",
+            Self::Malformed => "malformed",
+            Self::Unauthorized => "unauthorized",
+        }
+    }
+}
+
+/// Counters of the service. Readers call [`RatelimitMetrics::snapshot`].
+#[derive(Debug, Default)]
+pub struct RatelimitMetrics {
+    requests: [[AtomicU64; Outcome::ALL.len()]; Api::ALL.len()],
+    shadow_denied: AtomicU64,
+    connections: AtomicU64,
+    decisions: Arc<DecisionCounts>,
+    serves_envoy: AtomicBool,
+    incomplete: Occurrences,
+    without_key: Occurrences,
+    problems: Arc<Problems>,
+}
+
+/// Counts the checks that have a problem.
+#[derive(Debug, Default)]
+struct Occurrences {
+    total: AtomicU64,
+    /// The Unix time in seconds at which the problem was last raised.
+    raised_at: AtomicU64,
+}
+
+impl Occurrences {
+    /// Raises `problem` once a second at most, because that takes a lock.
+    fn add(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
+        self.total.fetch_add(1, Relaxed);
+        let now = wall_clock().0 / 1000;
+        if self.raised_at.swap(now, Relaxed) != now {
+            problems.notice(problem());
+        }
+    }
+}
+
+/// One reading of [`RatelimitMetrics`]. Counts are totals since the start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RatelimitSnapshot {
+    /// Calls, in the orders of [`Api::ALL`] and [`Outcome::ALL`].
+    pub requests: [[u64; Outcome::ALL.len()]; Api::ALL.len()],
+    /// Descriptors in shadow mode that were over their limit.
+    pub shadow_denied: u64,
+    /// Connections open now.
+    pub connections: u64,
+    /// Denied only for lack of local tokens.
+    pub denied_short: u64,
+    /// Denied in windows of which the node had no share.
+    pub denied_without_share: u64,
+    /// Calls that began to wait for tokens.
+    pub waits_started: u64,
+    /// Calls that found too many waiting.
+    pub turned_away: u64,
+    /// Waits that ended, in the order of [`WaitEnd::ALL`].
+    pub waits: [u64; WaitEnd::ALL.len()],
+    /// Waits by how long they were, in the order of [`LATENCY_BUCKETS`], and at last what is slower.
+    pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
+    /// The time of all waits.
+    pub wait_micros: u64,
+}
+
+impl RatelimitMetrics {
+    /// The metrics that are not in [`RatelimitSnapshot`]. A new metric is an entry here.
+    pub const METRICS: &[Metric<Self>] = &[
+        histogram(
+            "ratelimit_confirmation_wait_seconds",
+            &[],
+            "Time rate limit service requests spent waiting for a lease (burst protection)",
+            |it, to| to.one(&it.confirmations().histogram()),
+        ),
+        counter(
+            "ratelimit_confirmation_waits_overdue",
+            &[],
+            "Rate limit service requests decided without burst protection because the wait for a lease timed out",
+            |it, to| to.one(it.confirmations().overdue()),
+        ),
+        counter(
+            "ratelimit_concurrency_not_enforced",
+            &[],
+            "Rate limit service admissions under a concurrency limit, which the service does not enforce",
+            |it, to| to.one(it.decisions.totals().without_slot),
+        ),
+        counter(
+            "ratelimit_checks_incomplete",
+            &[],
+            "Settings, such as a denylist or a plan, that the rate limit service could not apply because a call lacked a fact",
+            |it, to| to.one(it.incomplete.total.load(Relaxed)),
+        ),
+        counter(
+            "ratelimit_checks_without_key",
+            &[],
+            "Calls of `/v1/check` that shared one counter because they had neither a key nor an address",
+            |it, to| to.one(it.without_key.total.load(Relaxed)),
+        ),
+    ];
+
+    /// Returns the problems of recent checks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems(&self) -> &Arc<Problems> {
+        &self.problems
+    }
+
+    /// Returns the longest wait of Envoy's calls for a lease, if any limit applies to them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn envoy_lease_wait(&self) -> Option<Duration> {
+        self.serves_envoy.load(Relaxed).then_some(super::LEASE_WAIT_MAX)
+    }
+
+    /// Returns the names of the `rules` with a concurrency limit that admitted a call in the 5 minutes before `now`.
+    #[must_use]
+    pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
+        self.decisions.unenforced_rules(rules, now)
+    }
+
+    /// Returns the counters of limit decisions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decisions(&self) -> &Arc<DecisionCounts> {
+        &self.decisions
+    }
+
+    /// Reads all counters.
+    #[must_use]
+    pub fn snapshot(&self) -> RatelimitSnapshot {
+        let read = |count: &AtomicU64| count.load(Relaxed);
+        let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
+        let (wait_time, wait_micros) = waits.tokens().times();
+        RatelimitSnapshot {
+            requests: self.requests.each_ref().map(|counts| counts.each_ref().map(read)),
+            shadow_denied: read(&self.shadow_denied),
+            connections: read(&self.connections),
+            denied_short: totals.denied_short,
+            denied_without_share: totals.denied_without_share,
+            waits_started: waits.started(),
+            turned_away: waits.rejected(),
+            waits: waits.tokens().outcomes(),
+            wait_time,
+            wait_micros,
+        }
+    }
+
+    pub(super) fn asked(&self, api: Api, outcome: Outcome) {
+        self.requests[api as usize][outcome as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn set_serves_envoy(&self, serves: bool) {
+        self.serves_envoy.store(serves, Relaxed);
+    }
+
+    /// Reports a `setting` that a check could not apply.
+    pub(super) fn incomplete(&self, setting: impl FnOnce() -> String) {
+        self.incomplete
+            .add(&self.problems, || Problem::CheckIncomplete { why: setting() });
+    }
+
+    /// Reports a check of `rule` that has no counter of its own.
+    pub(super) fn without_key(&self, rule: &str) {
+        self.without_key.add(&self.problems, || Problem::CheckWithoutKey {
+            rule: rule.to_owned(),
+        });
+    }
+
+    pub(super) fn shadow_denied(&self) {
+        self.shadow_denied.fetch_add(1, Relaxed);
+    }
+
+    /// Counts a connection as open until the result is dropped.
+    pub(crate) fn connection(&self) -> OpenConnection<'_> {
+        self.connections.fetch_add(1, Relaxed);
+        OpenConnection(&self.connections)
+    }
+}
+
+impl WaitLog for RatelimitMetrics {
+    fn began(&self) {
+        self.decisions.waits().began();
+    }
+
+    fn turned_away(&self) {
+        self.decisions.waits().turned_away();
+    }
+
+    fn ended(&self, end: WaitEnd, time: Duration) {
+        self.decisions.waits().ended(end, time);
+    }
+
+    fn confirmations(&self) -> &ConfirmationWaits {
+        self.decisions.waits().leases()
+    }
+}
+
+/// The result of [`RatelimitMetrics::connection`].
+pub(crate) struct OpenConnection<'m>(&'m AtomicU64);
+
+impl Drop for OpenConnection<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}

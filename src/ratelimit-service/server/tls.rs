@@ -1,0 +1,207 @@
+//! TLS of the gRPC listener, of the xDS client and of peer discovery. Key material never appears in an error.
+
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::client_verifier::ClientOrReplica;
+use super::stream::Stream;
+use arc_swap::ArcSwap;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::{self, ClientConfig, ServerConfig};
+use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider};
+
+const ALPN_HTTP2: &[u8] = b"h2";
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Largest PEM file: four times the bundle of all public CAs.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// TLS of the gRPC listener.
+pub(crate) struct ServerTls {
+    files: ServerTlsFiles,
+    loaded: ArcSwap<Loaded>,
+}
+
+struct Loaded {
+    contents: Contents,
+    server: Arc<ServerConfig>,
+    /// For calls to other replicas.
+    client: Arc<ClientConfig>,
+}
+
+#[derive(PartialEq)]
+struct Contents {
+    identity: Identity,
+    client_ca: Option<Vec<CertificateDer<'static>>>,
+}
+
+#[derive(PartialEq)]
+struct Identity {
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+}
+
+impl ServerTls {
+    /// Reads `files`; blocks.
+    pub(crate) fn load(files: &ServerTlsFiles) -> io::Result<Self> {
+        let loaded = Loaded::new(Contents::read(files)?, files)?;
+        Ok(Self {
+            files: files.clone(),
+            loaded: ArcSwap::from_pointee(loaded),
+        })
+    }
+
+    /// Uses changed files for new connections; blocks. An error changes nothing.
+    pub(crate) fn reload(&self) -> io::Result<()> {
+        let contents = Contents::read(&self.files)?;
+        if contents != self.loaded.load().contents {
+            self.loaded.store(Arc::new(Loaded::new(contents, &self.files)?));
+            weir_telemetry::log::info!("TLS certificate reloaded");
+        }
+        Ok(())
+    }
+
+    /// Returns the current private key.
+    pub(crate) fn secret(&self) -> Vec<u8> {
+        self.loaded.load().contents.identity.key.secret_der().to_vec()
+    }
+
+    pub(crate) fn replica_client(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.loaded.load().client)
+    }
+
+    pub(crate) async fn accept(&self, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));
+        Ok(Box::new(
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??,
+        ))
+    }
+}
+
+impl Contents {
+    fn read(files: &ServerTlsFiles) -> io::Result<Self> {
+        Ok(Self {
+            identity: Identity::read(&files.identity)?,
+            client_ca: files.client_ca.as_deref().map(certificates).transpose()?,
+        })
+    }
+}
+
+impl Identity {
+    fn read(files: &KeyPair) -> io::Result<Self> {
+        let key = PrivateKeyDer::from_pem_slice(&read(&files.key)?);
+        Ok(Self {
+            chain: certificates(&files.cert)?,
+            key: key.map_err(|_| invalid(&files.key, "contains no PEM private key"))?,
+        })
+    }
+
+    fn resolver(&self) -> io::Result<Arc<SingleCertAndKey>> {
+        let key = certified_key(self.chain.clone(), self.key.clone_key());
+        Ok(Arc::new(key.map_err(explained)?.into()))
+    }
+}
+
+impl Loaded {
+    fn new(contents: Contents, files: &ServerTlsFiles) -> io::Result<Self> {
+        let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let builder = builder.map_err(io::Error::other)?;
+        let builder = match &contents.client_ca {
+            Some(authorities) => {
+                let name = files.client_name.clone().map(ServerName::try_from).transpose();
+                builder.with_client_cert_verifier(Arc::new(ClientOrReplica {
+                    verifier: Arc::new(ClientVerifier::new(authorities).map_err(explained)?),
+                    name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
+                    own: contents.identity.chain.first().cloned(),
+                }))
+            }
+            None => builder.with_no_client_auth(),
+        };
+        let resolver = contents.identity.resolver();
+        let mut server =
+            builder.with_cert_resolver(resolver.map_err(|error| invalid(&files.identity.cert, error))?);
+        server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
+        // Connections are long-lived, and a resumed session would skip the check of the client certificate.
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+        // Peer discovery only returns addresses to try, and the gossip key authenticates the nodes behind them.
+        let verifier = ServerVerifier::insecure();
+        Ok(Self {
+            client: client(verifier, Some(&contents.identity))?,
+            server: Arc::new(server),
+            contents,
+        })
+    }
+}
+
+/// Reads the files of the xDS client; blocks.
+pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
+    let verifier = match &files.ca {
+        Some(path) => ServerVerifier::private(&certificates(path)?),
+        None => ServerVerifier::public(&rustls_native_certs::load_native_certs().certs),
+    };
+    let identity = files.identity.as_ref().map(Identity::read).transpose()?;
+    client(verifier.map_err(explained)?, identity.as_ref())
+}
+
+fn client(verifier: ServerVerifier, identity: Option<&Identity>) -> io::Result<Arc<ClientConfig>> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let builder = builder
+        .map_err(io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = match identity {
+        Some(identity) => builder.with_client_cert_resolver(identity.resolver()?),
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
+    Ok(Arc::new(config))
+}
+
+fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
+    let certificates = certificates.ok().filter(|certificates| !certificates.is_empty());
+    certificates.ok_or_else(|| invalid(path, "contains no PEM certificate"))
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+    read.map_err(|error| invalid(path, error))?;
+    Ok(weir_tls::without_byte_order_marks(&bytes))
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
+fn explained(error: rustls::Error) -> io::Error {
+    io::Error::other(explain(&error))
+}
+
+fn invalid(path: &Path, problem: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{}: {problem}", path.display()))
+}
+
+/// A certificate chain and its private key.
+#[derive(Clone)]
+pub(crate) struct KeyPair {
+    pub(crate) cert: PathBuf,
+    pub(crate) key: PathBuf,
+}
+
+#[derive(Clone)]
+pub(crate) struct ServerTlsFiles {
+    pub(crate) identity: KeyPair,
+    pub(crate) client_ca: Option<PathBuf>,
+    pub(crate) client_name: Option<String>,
+}
+
+#[derive(Clone)]
+pub(crate) struct ClientTlsFiles {
+    pub(crate) identity: Option<KeyPair>,
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) server_name: Option<String>,
+}

@@ -1,0 +1,258 @@
+//! Loads the configuration directory, and polls it for changes.
+//!
+//! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
+//! agree, because a partially written file can be valid.
+
+use super::loader::{Loader, error, whole_file};
+use std::collections::{BTreeMap, HashSet};
+use std::fs;
+use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::yaml;
+use super::yaml::BYTES_MAX;
+use crate::descriptors::tree::Tree;
+use crate::standalone::Update;
+use crate::standalone::environment::Files;
+use crate::standalone::state::{Standalone, off_thread};
+use tokio::sync::mpsc;
+use weir_config::ConfigError;
+use weir_telemetry::problem::ServiceProblem as Problem;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+const ENTRIES_MAX: usize = 16_384;
+
+/// The directory at one moment.
+#[derive(Clone, PartialEq)]
+struct Snapshot {
+    /// Changes when `RUNTIME_ROOT` is replaced: its target and its inode.
+    root: Option<(PathBuf, u64)>,
+    files: Result<Contents, ConfigError>,
+}
+
+#[derive(Clone, Default, PartialEq)]
+struct Contents {
+    texts: BTreeMap<PathBuf, String>,
+    /// Paths that contribute no rules, each with the reason.
+    warnings: Vec<String>,
+}
+
+/// Sends the initial configuration and every change to `updates`.
+pub(crate) async fn follow(service: &Standalone, files: &Files, updates: mpsc::Sender<Update>) {
+    let (mut loaded, mut previous): (Option<Snapshot>, Option<Snapshot>) = (None, None);
+    loop {
+        let settings = files.clone();
+        let current = off_thread(move || Snapshot::take(&settings)).await;
+        let is_changed = loaded.as_ref() != Some(&current);
+        let is_settled = loaded.is_none() || previous.as_ref() == Some(&current);
+        let is_unwatched = files.watch_root
+            && service.tree.load().is_some()
+            && loaded
+                .as_ref()
+                .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
+        let is_ignored = is_changed && is_settled && is_unwatched;
+        service.problems.set(
+            Problem::ChangeIgnored,
+            is_ignored.then(|| files.directory.display().to_string()),
+        );
+        if is_changed && is_settled && !is_unwatched {
+            let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
+            let update = off_thread(move || load(&contents?, merge_domains)).await;
+            if let Ok((_, warnings)) = &update {
+                service.problems.set(
+                    Problem::IneffectiveKeys,
+                    (!warnings.is_empty()).then(|| warnings.join("; ")),
+                );
+            }
+            if updates.send(update.map(|(tree, _)| tree)).await.is_err() {
+                return;
+            }
+            loaded = Some(current.clone());
+        }
+        previous = Some(current);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn load(files: &Contents, merge_domains: bool) -> Result<(Tree, Vec<String>), ConfigError> {
+    let (mut loader, mut warnings) = (Loader::new(merge_domains), files.warnings.clone());
+    for (path, text) in &files.texts {
+        warnings.extend(yaml::load(&mut loader, &path.display().to_string(), text)?);
+    }
+    Ok((loader.finish(), warnings))
+}
+
+impl Snapshot {
+    fn take(files: &Files) -> Self {
+        let inode = fs::symlink_metadata(&files.root).map(|metadata| metadata.ino());
+        Self {
+            root: fs::canonicalize(&files.root).ok().zip(inode.ok()),
+            files: read_directory(files),
+        }
+    }
+}
+
+/// Reads every file once, however many symbolic links lead to it.
+fn read_directory(settings: &Files) -> Result<Contents, ConfigError> {
+    let (mut contents, mut seen, mut bytes) = (Contents::default(), HashSet::new(), 0);
+    let mut pending = siblings(settings);
+    let requires_directory = pending.is_empty();
+    pending.push(settings.directory.clone());
+    while let Some(path) = pending.pop() {
+        let mut visit = || {
+            let metadata = fs::metadata(&path)?;
+            let is_new = seen.insert((metadata.dev(), metadata.ino()));
+            if is_new && metadata.is_dir() {
+                pending.extend(list(&path, settings.ignore_dotfiles)?);
+            } else if is_new && metadata.is_file() {
+                let mut content = Vec::new();
+                bytes += fs::File::open(&path)?
+                    .take(BYTES_MAX as u64 + 1)
+                    .read_to_end(&mut content)?;
+                contents.texts.insert(path.clone(), decode(content)?);
+            }
+            if bytes > BYTES_MAX || seen.len() + pending.len() > ENTRIES_MAX {
+                let bound = format!("the directory has more than {ENTRIES_MAX} entries or {BYTES_MAX} bytes");
+                return Err(io::Error::other(bound));
+            }
+            Ok(())
+        };
+        let Err(cause) = visit() else { continue };
+        let is_optional = !requires_directory || path != settings.directory;
+        match cause.kind() {
+            // The original skips it too. It is transient while a key is being removed from a ConfigMap.
+            io::ErrorKind::NotFound if is_optional && path.is_symlink() => {
+                let path = path.display();
+                contents
+                    .warnings
+                    .push(format!("{path}: the target of the link is missing"));
+            }
+            io::ErrorKind::NotFound if is_optional => {}
+            // Such as `lost+found` on a volume. The original skips it too.
+            io::ErrorKind::PermissionDenied if is_optional && path.is_dir() => {
+                contents.warnings.push(format!("{}: {cause}", path.display()));
+            }
+            _ => {
+                let origin = whole_file(&path.display().to_string());
+                return Err(error(&origin, format!("failed to read: {cause}")));
+            }
+        }
+    }
+    if contents.texts.is_empty() {
+        let directory = settings.directory.display();
+        contents
+            .warnings
+            .push(format!("{directory} has no files, so nothing is limited"));
+    }
+    Ok(contents)
+}
+
+/// Lists the configuration files and directories next to the main directory, in reverse order.
+fn siblings(settings: &Files) -> Vec<PathBuf> {
+    let Some((parent, prefix)) = &settings.siblings else {
+        return Vec::new();
+    };
+    // If the parent is unreadable, the main directory usually is too, and its error is reported.
+    let mut paths = list(parent, settings.ignore_dotfiles).unwrap_or_default();
+    paths.retain(|path| {
+        path.file_name()
+            .is_some_and(|name| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+    });
+    paths
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, as Go's YAML library does.
+fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    let unit: fn([u8; 2]) -> u16 = match bytes.first_chunk::<2>() {
+        Some([0xFF, 0xFE]) => u16::from_le_bytes,
+        Some([0xFE, 0xFF]) => u16::from_be_bytes,
+        _ => return String::from_utf8(bytes).map_err(io::Error::other),
+    };
+    let units: Vec<_> = bytes[2..].as_chunks::<2>().0.iter().copied().map(unit).collect();
+    String::from_utf16(&units).map_err(io::Error::other)
+}
+
+/// Lists a directory in reverse order. The `..data` and `..TIMESTAMP` entries of a ConfigMap are always skipped.
+fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
+    let hidden: &[u8] = if ignore_dotfiles { b"." } else { b".." };
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)?.take(ENTRIES_MAX + 1) {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(hidden) {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::standalone::environment::{Environment, Source};
+
+    /// Creates `files` below `RUNTIME_ROOT/app`, and returns those that are read, and the warnings.
+    fn read(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {
+        let root = tempfile::tempdir().unwrap();
+        for name in files.split(' ') {
+            let path = root.path().join("app").join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            if name.ends_with(".link") {
+                std::os::unix::fs::symlink("missing", path).unwrap();
+            } else {
+                fs::write(path, name).unwrap();
+            }
+        }
+        let variables = [
+            ("RUNTIME_ROOT", root.path().display().to_string()),
+            ("RUNTIME_SUBDIRECTORY", "app".to_owned()),
+            ("RUNTIME_WATCH_ROOT", watch_root.to_string()),
+        ];
+        let environment = Environment::new(variables.map(|(name, value)| (name.to_owned(), value)));
+        let Source::Files(settings) = environment.unwrap().source else {
+            unreachable!()
+        };
+        let Contents { texts, warnings } = read_directory(&settings)?;
+        Ok((texts.into_values().collect::<Vec<_>>().join(" "), warnings.len()))
+    }
+
+    #[test]
+    fn siblings_with_the_prefix_of_the_directory_are_read_only_with_watch_root() {
+        let all = "config/a/b config.d/c config.yaml configs/d other.yaml ..2026/config.yaml";
+        for (files, watch_root, expected) in [
+            (all, true, "config/a/b config.d/c config.yaml"),
+            (all, false, "config/a/b"),
+            ("config.yaml", true, "config.yaml"),
+        ] {
+            assert_eq!(read(files, watch_root), Ok((expected.to_owned(), 0)));
+        }
+    }
+
+    #[test]
+    fn a_layout_without_configuration_files_is_reported() {
+        assert!(read("config.yaml", false).is_err() && read("other.yaml", true).is_err());
+        assert_eq!(read("config/..data other.yaml", true), Ok((String::new(), 1)));
+    }
+
+    #[test]
+    fn a_dangling_link_is_reported() {
+        assert_eq!(
+            read("config/a config/b.link", false),
+            Ok(("config/a".to_owned(), 1))
+        );
+    }
+
+    #[test]
+    fn utf16_is_decoded_in_either_byte_order() {
+        let units = || "\u{feff}domain: é".encode_utf16();
+        for bytes in [
+            units().flat_map(u16::to_le_bytes).collect(),
+            units().flat_map(u16::to_be_bytes).collect(),
+        ] {
+            assert_eq!(super::decode(bytes).unwrap(), "domain: é");
+        }
+    }
+}

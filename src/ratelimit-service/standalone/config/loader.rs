@@ -1,0 +1,196 @@
+//! Validates the descriptors of a configuration file or xDS resource and adds them to a [`Tree`]. Pure.
+//!
+//! The checks are those of envoyproxy/ratelimit (`loadDescriptors` in src/config/config_impl.go).
+
+use std::fmt::Write as _;
+
+use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
+use crate::protocol::unit::Unit;
+use crate::validation::ENTRIES_MAX;
+use sha2::{Digest as _, Sha256};
+use weir_config::{ConfigError, DomainConfig, Origin};
+use weir_core::limit::{CountBy, Limit, Rule, WindowLimit};
+use weir_telemetry::log::truncated;
+
+/// Most descriptors in all domains: three of the largest Envoy Gateway policies.
+const DESCRIPTORS_MAX: usize = 1 << 20;
+/// Longer rule names end in a hash instead.
+const RULE_NAME_BYTES_MAX: usize = 512;
+
+/// A descriptor as it was written.
+pub(crate) struct Written<C> {
+    /// Has no policy yet.
+    pub(crate) descriptor: Descriptor,
+    pub(crate) limit: Option<WrittenLimit>,
+    /// Converted one level at a time, so that nothing recurses.
+    pub(crate) children: Vec<C>,
+}
+
+pub(crate) struct WrittenLimit {
+    pub(crate) unit: String,
+    pub(crate) requests_per_unit: u32,
+    pub(crate) unlimited: bool,
+    /// Has no amount yet.
+    pub(crate) policy: Policy,
+}
+
+/// Collects domains.
+pub(crate) struct Loader {
+    tree: Tree,
+    merge_domains: bool,
+    descriptors: usize,
+}
+
+impl Loader {
+    pub(crate) fn new(merge_domains: bool) -> Self {
+        Self {
+            tree: Tree::default(),
+            merge_domains,
+            descriptors: 0,
+        }
+    }
+
+    /// Adds the `descriptors` of `domain`, which `convert` decodes.
+    pub(crate) fn add<C>(
+        &mut self,
+        origin: &Origin,
+        domain: &str,
+        descriptors: Vec<C>,
+        mut convert: impl FnMut(C) -> Result<Written<C>, String>,
+    ) -> Result<(), ConfigError> {
+        if domain.is_empty() {
+            return Err(error(origin, "missing `domain`"));
+        }
+        if self.tree.domain(domain).is_some() && !self.merge_domains {
+            let problem =
+                format!("duplicate domain `{domain}`; define it once, or set MERGE_DOMAIN_CONFIG=true");
+            return Err(error(origin, problem));
+        }
+        let mut pending = vec![(self.tree.add_domain(domain), 1, descriptors)];
+        while let Some((parent, depth, children)) = pending.pop() {
+            for child in children {
+                let added = convert(child).and_then(|written| self.add_descriptor(parent, depth, written));
+                let (id, children) = added.map_err(|problem| ConfigError {
+                    key: rule_name(&self.tree.path(parent)),
+                    ..error(origin, problem)
+                })?;
+                pending.push((id, depth + 1, children));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn finish(self) -> Tree {
+        self.tree
+    }
+
+    fn add_descriptor<C>(
+        &mut self,
+        parent: NodeId,
+        depth: usize,
+        written: Written<C>,
+    ) -> Result<(NodeId, Vec<C>), String> {
+        let (mut descriptor, limit) = (written.descriptor, written.limit);
+        self.descriptors += 1;
+        if self.descriptors > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
+            return Err(format!(
+                "more than {DESCRIPTORS_MAX} descriptors or {ENTRIES_MAX} levels"
+            ));
+        }
+        if descriptor.key.is_empty() {
+            return Err("a descriptor has no `key`".to_owned());
+        }
+        descriptor.value = descriptor.value.filter(|value| !value.is_empty());
+        let entry = match &descriptor.value {
+            Some(value) => format!("{}={value}", descriptor.key),
+            None => descriptor.key.clone(),
+        };
+        let invalid = |problem: &str| format!("descriptor `{}`: {problem}", truncated(&entry));
+        if descriptor.share_threshold && !entry.contains('*') {
+            return Err(invalid("`share_threshold` requires a value with `*`"));
+        }
+        let policy = limit.map(|limit| self.policy(parent, &descriptor, limit));
+        descriptor.policy = policy.transpose().map_err(|problem| invalid(&problem))?;
+        let id = self
+            .tree
+            .add(parent, descriptor)
+            .map_err(|Duplicate| invalid("defined twice"))?;
+        Ok((id, written.children))
+    }
+
+    fn policy(
+        &mut self,
+        parent: NodeId,
+        descriptor: &Descriptor,
+        limit: WrittenLimit,
+    ) -> Result<Policy, String> {
+        let (unit, policy) = (limit.unit, limit.policy);
+        if policy
+            .replaces
+            .iter()
+            .any(|name| name.is_empty() || *name == policy.name)
+        {
+            return Err("each entry of `replaces` must name another limit".to_owned());
+        }
+        let hits = Limit::try_new(limit.requests_per_unit.into());
+        let amount = match (limit.unlimited, Unit::from_name(&unit), hits) {
+            (true, None, _) => Amount::Unlimited,
+            (true, Some(_), _) => return Err("`unit` cannot be combined with `unlimited`".to_owned()),
+            (false, None, _) => {
+                let unit = truncated(&unit);
+                return Err(format!(
+                    "invalid unit `{unit}`; use second, minute, hour, day, week, month or year"
+                ));
+            }
+            (false, Some(unit), None) => Amount::Zero(unit.period()),
+            (false, Some(unit), Some(limit)) => {
+                let mut path = self.tree.path(parent);
+                path.push(descriptor);
+                let period = unit.period();
+                let mut rule = Rule::new(rule_name(&path), [WindowLimit { limit, period }]);
+                rule.count_by = CountBy::Descriptor;
+                self.tree.add_rule(rule)
+            }
+        };
+        Ok(Policy { amount, ..policy })
+    }
+}
+
+/// Names a rule as `weir run` does, such as `edge/path=%2Flogin/remote_address`.
+fn rule_name(path: &[&Descriptor]) -> String {
+    let parts = path.iter().map(|Descriptor { key, value, .. }| match value {
+        Some(value) => format!("{}={}", DomainConfig::escape(key), DomainConfig::escape(value)),
+        None => DomainConfig::escape(key),
+    });
+    let mut name = parts.collect::<Vec<_>>().join("/");
+    if name.len() > RULE_NAME_BYTES_MAX {
+        let hash = Sha256::digest(&name);
+        name.truncate(RULE_NAME_BYTES_MAX);
+        name.push('~');
+        for byte in &hash[..16] {
+            write!(name, "{byte:02x}").expect("writing to a String cannot fail");
+        }
+    }
+    name
+}
+
+pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError {
+    ConfigError {
+        origin: origin.clone(),
+        key: String::new(),
+        problem: problem.into(),
+        remedy: String::new(),
+    }
+}
+
+/// A new configuration, or the reason why it was rejected.
+pub type Update = Result<Tree, ConfigError>;
+
+/// Returns the origin of an error that has no line in the file `name`.
+pub(super) fn whole_file(name: &str) -> Origin {
+    Origin::File {
+        file: name.into(),
+        line: 0,
+        column: 0,
+    }
+}

@@ -1,0 +1,168 @@
+//! The configuration file format of envoyproxy/ratelimit. Pure.
+
+use super::loader::{Loader, Written, WrittenLimit, error, whole_file};
+use crate::descriptors::tree::{Descriptor, Policy};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+use serde_saphyr::DuplicateKeyPolicy;
+use weir_config::ConfigError;
+use weir_config::yaml::{Bounds, Budget, serde_options};
+
+/// One file may take all of its directory's size.
+const BOUNDS: Bounds = Bounds {
+    bytes: BYTES_MAX,
+    nodes: 4_000_000,
+};
+
+const DOMAIN_KEYS: &[&str] = &["domain", "descriptors", "name"];
+const DESCRIPTOR_KEYS: &[&str] = &[
+    "key",
+    "value",
+    "rate_limit",
+    "descriptors",
+    "shadow_mode",
+    "quota_mode",
+    "detailed_metric",
+    "value_to_metric",
+    "share_threshold",
+    "metadata",
+];
+const LIMIT_KEYS: &[&str] = &["unit", "requests_per_unit", "unlimited", "name", "replaces"];
+
+/// Any mapping of a file. The original accepts each known key at every level, and ignores misplaced ones.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Section {
+    domain: Option<String>,
+    descriptors: Option<Vec<Section>>,
+    key: Option<String>,
+    value: Option<String>,
+    rate_limit: Option<Box<Section>>,
+    shadow_mode: Option<bool>,
+    quota_mode: Option<bool>,
+    detailed_metric: Option<bool>,
+    value_to_metric: Option<bool>,
+    share_threshold: Option<bool>,
+    metadata: Option<Map<String, Value>>,
+    unit: Option<String>,
+    requests_per_unit: Option<u32>,
+    unlimited: Option<bool>,
+    name: Option<String>,
+    replaces: Option<Vec<Section>>,
+}
+
+/// Adds the domain of one file, and returns warnings about the parts that have no effect.
+pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<String>, ConfigError> {
+    let origin = whole_file(name);
+    let mut warnings = Vec::new();
+    let documents: Vec<Section> = match parse_with(text, DuplicateKeyPolicy::Error) {
+        Ok(documents) => documents,
+        Err(duplicate) => {
+            let documents = parse(text).map_err(|problem| error(&origin, problem))?;
+            let line = duplicate.lines().next().unwrap_or_default();
+            let cause = line.split(", set DuplicateKeyPolicy").next().unwrap_or_default();
+            warnings.push(format!("only the last value of a repeated key is used ({cause})"));
+            documents
+        }
+    };
+    if documents.len() > 1 {
+        warnings.push("only the first YAML document is used".to_owned());
+    }
+    let root = documents.into_iter().next().unwrap_or_default();
+    warnings.extend(root.misplaced(DOMAIN_KEYS, "at the top level"));
+    let domain = root.domain.unwrap_or_default();
+    let descriptors = root.descriptors.unwrap_or_default();
+    loader.add(&origin, &domain, descriptors, |section| {
+        warnings.extend(section.misplaced(DESCRIPTOR_KEYS, "in a descriptor"));
+        if let Some(limit) = &section.rate_limit {
+            warnings.extend(limit.misplaced(LIMIT_KEYS, "in `rate_limit`"));
+        }
+        Ok(section.into_written())
+    })?;
+    warnings.sort_unstable();
+    warnings.dedup();
+    Ok(warnings
+        .iter()
+        .map(|warning| format!("{name}: {warning}"))
+        .collect())
+}
+
+/// Parses all documents of `text`. The last of duplicate keys wins, as in Go's YAML library.
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
+    parse_with(text, DuplicateKeyPolicy::LastWins)
+}
+
+fn parse_with<T: DeserializeOwned>(text: &str, duplicates: DuplicateKeyPolicy) -> Result<Vec<T>, String> {
+    let checked = Budget::new(BOUNDS).check(text);
+    checked.map_err(|(exceeded, line)| format!("{exceeded} at line {line}"))?;
+    let mut options = serde_options();
+    options.duplicate_keys = duplicates;
+    options.legacy_octal_numbers = true;
+    serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| error.to_string())
+}
+
+impl Section {
+    fn misplaced(&self, valid: &[&str], place: &str) -> Vec<String> {
+        let keys = [
+            ("domain", self.domain.is_some()),
+            ("descriptors", self.descriptors.is_some()),
+            ("key", self.key.is_some()),
+            ("value", self.value.is_some()),
+            ("rate_limit", self.rate_limit.is_some()),
+            ("shadow_mode", self.shadow_mode.is_some()),
+            ("quota_mode", self.quota_mode.is_some()),
+            ("detailed_metric", self.detailed_metric.is_some()),
+            ("value_to_metric", self.value_to_metric.is_some()),
+            ("share_threshold", self.share_threshold.is_some()),
+            ("metadata", self.metadata.is_some()),
+            ("unit", self.unit.is_some()),
+            ("requests_per_unit", self.requests_per_unit.is_some()),
+            ("unlimited", self.unlimited.is_some()),
+            ("name", self.name.is_some()),
+            ("replaces", self.replaces.is_some()),
+        ];
+        let misplaced = keys
+            .into_iter()
+            .filter(|(key, is_set)| *is_set && !valid.contains(key));
+        misplaced
+            .map(|(key, _)| format!("`{key}` has no effect {place}"))
+            .collect()
+    }
+
+    fn into_written(self) -> Written<Self> {
+        let limit = self.rate_limit.map(|limit| WrittenLimit {
+            unit: limit.unit.unwrap_or_default(),
+            requests_per_unit: limit.requests_per_unit.unwrap_or_default(),
+            unlimited: limit.unlimited.unwrap_or_default(),
+            policy: Policy {
+                name: limit.name.unwrap_or_default(),
+                replaces: limit
+                    .replaces
+                    .into_iter()
+                    .flatten()
+                    .map(|entry| entry.name.unwrap_or_default())
+                    .collect(),
+                shadow_mode: self.shadow_mode.unwrap_or_default(),
+                quota_mode: self.quota_mode.unwrap_or_default(),
+                detailed_metric: self.detailed_metric.unwrap_or_default(),
+                metadata: self.metadata.unwrap_or_default(),
+                ..Policy::default()
+            },
+        });
+        Written {
+            descriptor: Descriptor {
+                key: self.key.unwrap_or_default(),
+                value: self.value,
+                share_threshold: self.share_threshold.unwrap_or_default(),
+                value_to_metric: self.value_to_metric.unwrap_or_default(),
+                policy: None,
+            },
+            limit,
+            children: self.descriptors.unwrap_or_default(),
+        }
+    }
+}
+
+/// Bounds of one directory, far above the 1 MiB of a ConfigMap.
+pub(crate) const BYTES_MAX: usize = 64 << 20;

@@ -1,0 +1,456 @@
+//! The environment variables of envoyproxy/ratelimit (src/settings/settings.go), with its defaults. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::decision::state::Behavior;
+use crate::server::tls::{ClientTlsFiles, KeyPair, ServerTlsFiles};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use weir_config::{ConfigError, Origin};
+
+/// Prefixes of the variables that have no effect in Weir: the original's, and those of its libraries and of Go.
+const IGNORED: [&str; 19] = [
+    "BACKEND_TYPE",
+    "CACHE_KEY_PREFIX",
+    "CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL",
+    "DOG_STATSD_MOGRIFIER_",
+    "EXPIRATION_JITTER_MAX_SECONDS",
+    "GODEBUG",
+    "GOGC",
+    "GOMAXPROCS",
+    "GOMEMLIMIT",
+    "GOSTATS_",
+    "GRPC_GO_",
+    "GRPC_MAX_CONNECTION_AGE_GRACE",
+    "LOCAL_CACHE_SIZE_IN_BYTES",
+    "MEMCACHE_",
+    "OTEL_",
+    "REDIS_",
+    "TRACING_",
+    "USE_DOG_STATSD_MOGRIFIERS",
+    "XDS_CLIENT_",
+];
+
+/// Longest duration: sums with the current time must not overflow.
+const DURATION_MAX: Duration = Duration::from_secs(3_650 * 86_400);
+
+/// The settings of `weir ratelimit`.
+#[non_exhaustive]
+pub struct Environment {
+    pub(crate) http: Endpoint,
+    pub(crate) debug: Endpoint,
+    pub(crate) grpc: Endpoint,
+    pub(crate) grpc_socket: Option<PathBuf>,
+    pub(crate) connection_age_max: Duration,
+    pub(crate) tls: Option<ServerTlsFiles>,
+    pub(crate) source: Source,
+    pub(crate) merge_domains: bool,
+    /// Start without waiting for the first configuration.
+    pub force_start: bool,
+    pub(crate) health_requires_domain: bool,
+    pub(crate) behavior: Behavior,
+    pub(crate) near_limit_ratio: f32,
+    pub(crate) statsd: Option<Statsd>,
+    pub(crate) prometheus: Option<Prometheus>,
+    /// `LOG_LEVEL`, as a log filter.
+    pub log_filter: &'static str,
+    /// Whether `LOG_FORMAT` is `json`.
+    pub log_json: bool,
+    /// Names of the variables that are set and have no effect.
+    pub ignored: Vec<String>,
+}
+
+/// A host name or address, and a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Endpoint {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+pub(crate) enum Source {
+    Files(Files),
+    Xds(Box<Xds>),
+}
+
+#[derive(Clone)]
+pub(crate) struct Files {
+    pub(crate) root: PathBuf,
+    pub(crate) directory: PathBuf,
+    /// With `watch_root`, the original loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
+    /// That includes siblings of `directory`, such as `config.yaml`. This is their parent and their prefix.
+    pub(crate) siblings: Option<(PathBuf, String)>,
+    pub(crate) watch_root: bool,
+    pub(crate) ignore_dotfiles: bool,
+}
+
+pub(crate) struct Xds {
+    pub(crate) server: Endpoint,
+    /// Replaces the TCP connection to `server`.
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) node_id: String,
+    pub(crate) node_metadata: Vec<(String, String)>,
+    pub(crate) headers: HeaderMap,
+    pub(crate) tls: Option<ClientTlsFiles>,
+}
+
+pub(crate) struct Statsd {
+    pub(crate) server: Endpoint,
+    pub(crate) is_dogstatsd: bool,
+    pub(crate) is_udp: bool,
+    pub(crate) tags: BTreeMap<String, String>,
+    pub(crate) interval: Duration,
+}
+
+pub(crate) struct Prometheus {
+    pub(crate) address: Endpoint,
+    pub(crate) path: String,
+    pub(crate) mapper: Option<PathBuf>,
+    pub(crate) in_milliseconds: bool,
+}
+
+impl Environment {
+    /// Reads `variables`. Empty values count as unset.
+    ///
+    /// # Errors
+    /// Every invalid variable.
+    pub fn new(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, Vec<ConfigError>> {
+        let variables = variables.into_iter().filter(|(_, value)| !value.is_empty());
+        let mut reader = Reader {
+            variables: variables.collect(),
+            errors: Vec::new(),
+        };
+        let environment = reader.environment();
+        if reader.errors.is_empty() {
+            Ok(environment)
+        } else {
+            Err(reader.errors)
+        }
+    }
+
+    /// Returns the conventional name of the Kubernetes Service in front of the replicas.
+    #[must_use]
+    pub fn service_name(&self) -> &str {
+        match &self.source {
+            Source::Xds(xds) if xds.node_id != "default" => &xds.node_id,
+            _ => "ratelimit",
+        }
+    }
+}
+
+struct Reader {
+    variables: BTreeMap<String, String>,
+    errors: Vec<ConfigError>,
+}
+
+impl Reader {
+    fn environment(&mut self) -> Environment {
+        let has_stats = !self.flag("DISABLE_STATS", false);
+        let statsd = self.statsd().filter(|_| has_stats);
+        let is_ignored = |name: &&String| {
+            IGNORED.iter().any(|start| name.starts_with(start)) || (*name == "EXTRA_TAGS" && statsd.is_none())
+        };
+        Environment {
+            ignored: self.variables.keys().filter(is_ignored).cloned().collect(),
+            http: self.endpoint(("HOST", "0.0.0.0"), ("PORT", 8080)),
+            debug: self.endpoint(("DEBUG_HOST", "0.0.0.0"), ("DEBUG_PORT", 6070)),
+            grpc: self.endpoint(("GRPC_HOST", "0.0.0.0"), ("GRPC_PORT", 8081)),
+            grpc_socket: self.path("GRPC_UDS"),
+            connection_age_max: self.duration("GRPC_MAX_CONNECTION_AGE", 86_400),
+            tls: self.server_tls(),
+            source: self.source(),
+            merge_domains: self.flag("MERGE_DOMAIN_CONFIG", false),
+            force_start: self.flag("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
+            health_requires_domain: self.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
+            behavior: self.behavior(),
+            near_limit_ratio: self
+                .parsed("NEAR_LIMIT_RATIO", "a number such as `0.8`", |text| {
+                    text.parse().ok()
+                })
+                .unwrap_or(0.8),
+            statsd,
+            prometheus: self.prometheus().filter(|_| has_stats),
+            log_filter: self
+                .parsed("LOG_LEVEL", "`debug`, `info`, `warn` or `error`", log_filter)
+                .unwrap_or("warn"),
+            log_json: self.text("LOG_FORMAT", "text").eq_ignore_ascii_case("json"),
+        }
+    }
+
+    fn behavior(&mut self) -> Behavior {
+        let headers = [
+            self.text("LIMIT_LIMIT_HEADER", "RateLimit-Limit"),
+            self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
+            self.text("LIMIT_RESET_HEADER", "RateLimit-Reset"),
+        ];
+        Behavior {
+            shadow_mode: self.flag("SHADOW_MODE", false),
+            quota_mode: self.flag("QUOTA_MODE", false),
+            dynamic_metadata: self.flag("RESPONSE_DYNAMIC_METADATA", false),
+            stop_increment: self.flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
+            headers: self
+                .flag("LIMIT_RESPONSE_HEADERS_ENABLED", false)
+                .then_some(headers),
+        }
+    }
+
+    fn server_tls(&mut self) -> Option<ServerTlsFiles> {
+        if !self.flag("GRPC_SERVER_USE_TLS", false) {
+            return None;
+        }
+        let identity = self.key_pair("GRPC_SERVER_TLS_CERT", "GRPC_SERVER_TLS_KEY");
+        if identity.is_none() {
+            self.error(
+                "GRPC_SERVER_USE_TLS",
+                "requires a certificate",
+                "set GRPC_SERVER_TLS_CERT and GRPC_SERVER_TLS_KEY",
+            );
+        }
+        let (client_ca, client_name) = (
+            self.path("GRPC_CLIENT_TLS_CACERT"),
+            self.get("GRPC_CLIENT_TLS_SAN"),
+        );
+        if client_ca.is_none() && client_name.is_some() {
+            self.error(
+                "GRPC_CLIENT_TLS_SAN",
+                "cannot be enforced without a CA",
+                "set GRPC_CLIENT_TLS_CACERT, or remove it",
+            );
+        }
+        Some(ServerTlsFiles {
+            identity: identity?,
+            client_ca,
+            client_name,
+        })
+    }
+
+    fn source(&mut self) -> Source {
+        let is_xds = self.parsed("CONFIG_TYPE", "`FILE` or `GRPC_XDS_SOTW`", |text| match text {
+            "FILE" => Some(false),
+            "GRPC_XDS_SOTW" => Some(true),
+            _ => None,
+        });
+        if is_xds == Some(true) {
+            return Source::Xds(Box::new(self.xds()));
+        }
+        let root = PathBuf::from(self.text("RUNTIME_ROOT", "/srv/runtime_data/current"));
+        // Go's `filepath.Join` appends absolute paths too.
+        let parent = root.join(self.text("RUNTIME_SUBDIRECTORY", "").trim_start_matches('/'));
+        let name = self.text("RUNTIME_APPDIRECTORY", "config");
+        let watch_root = self.flag("RUNTIME_WATCH_ROOT", true);
+        Source::Files(Files {
+            root,
+            directory: parent.join(name.trim_start_matches('/')),
+            siblings: watch_root.then(|| (parent, format!("{name}."))),
+            watch_root,
+            ignore_dotfiles: self.flag("RUNTIME_IGNOREDOTFILES", false),
+        })
+    }
+
+    fn xds(&mut self) -> Xds {
+        let target = self.parsed(
+            "CONFIG_GRPC_XDS_SERVER_URL",
+            "HOST:PORT or unix:PATH",
+            grpc_target,
+        );
+        let (server, socket) = target.unwrap_or_else(|| (Endpoint::new("localhost", 18_000), None));
+        let metadata = self.text("CONFIG_GRPC_XDS_NODE_METADATA", "");
+        let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
+        let headers = self.parsed(
+            "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS",
+            "NAME:VALUE,NAME:VALUE",
+            |text| {
+                let header = |(name, value): (String, String)| {
+                    Some((
+                        HeaderName::try_from(name).ok()?,
+                        HeaderValue::try_from(value).ok()?,
+                    ))
+                };
+                pairs(text)?.into_iter().map(header).collect()
+            },
+        );
+        let tls = self
+            .flag("CONFIG_GRPC_XDS_SERVER_USE_TLS", false)
+            .then(|| ClientTlsFiles {
+                identity: self.key_pair(
+                    "CONFIG_GRPC_XDS_CLIENT_TLS_CERT",
+                    "CONFIG_GRPC_XDS_CLIENT_TLS_KEY",
+                ),
+                ca: self.path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
+                server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
+            });
+        Xds {
+            server,
+            socket,
+            node_id: self.text("CONFIG_GRPC_XDS_NODE_ID", "default"),
+            node_metadata: metadata
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
+            headers: headers.unwrap_or_default(),
+            tls,
+        }
+    }
+
+    fn statsd(&mut self) -> Option<Statsd> {
+        let is_dogstatsd = self.flag("USE_DOG_STATSD", false);
+        (self.flag("USE_STATSD", true) || is_dogstatsd).then(|| Statsd {
+            server: self.endpoint(("STATSD_HOST", "localhost"), ("STATSD_PORT", 8125)),
+            is_dogstatsd,
+            is_udp: is_dogstatsd || self.text("STATSD_PROTOCOL", "tcp").starts_with("udp"),
+            tags: self
+                .parsed("EXTRA_TAGS", "KEY:VALUE,KEY:VALUE", pairs)
+                .unwrap_or_default(),
+            interval: self.duration("STATS_FLUSH_INTERVAL", 10),
+        })
+    }
+
+    fn prometheus(&mut self) -> Option<Prometheus> {
+        self.flag("USE_PROMETHEUS", false).then(|| Prometheus {
+            address: self
+                .parsed("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
+                .unwrap_or_else(|| Endpoint::new("", 9090)),
+            path: self.text("PROMETHEUS_PATH", "/metrics"),
+            mapper: self.path("PROMETHEUS_MAPPER_YAML"),
+            in_milliseconds: self.flag("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
+        })
+    }
+
+    fn get(&self, name: &str) -> Option<String> {
+        self.variables.get(name).cloned()
+    }
+
+    fn text(&self, name: &str, default: &str) -> String {
+        self.get(name).unwrap_or_else(|| default.to_owned())
+    }
+
+    fn path(&self, name: &str) -> Option<PathBuf> {
+        self.get(name).map(PathBuf::from)
+    }
+
+    fn key_pair(&self, cert: &str, key: &str) -> Option<KeyPair> {
+        Some(KeyPair {
+            cert: self.path(cert)?,
+            key: self.path(key)?,
+        })
+    }
+
+    /// Accepts the spellings of Go's `strconv.ParseBool`.
+    fn flag(&mut self, name: &'static str, default: bool) -> bool {
+        let flag = self.parsed(name, "`true` or `false`", |text| match text {
+            "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
+            "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
+            _ => None,
+        });
+        flag.unwrap_or(default)
+    }
+
+    /// Zero stands for no end, as in gRPC's keepalive parameters.
+    fn duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
+        match self.parsed(name, "a duration such as `30s`", |text| {
+            humantime::parse_duration(text).ok()
+        }) {
+            None => Duration::from_secs(default_seconds),
+            Some(Duration::ZERO) => DURATION_MAX,
+            Some(duration) => duration.min(DURATION_MAX),
+        }
+    }
+
+    fn endpoint(&mut self, host: (&str, &str), port: (&'static str, u16)) -> Endpoint {
+        let number = self.parsed(port.0, "a port number", |text| text.parse().ok());
+        Endpoint::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
+    }
+
+    /// The error omits the value, which may be a secret.
+    fn parsed<T>(
+        &mut self,
+        name: &'static str,
+        expected: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Option<T> {
+        let value = parse(self.variables.get(name)?);
+        if value.is_none() {
+            self.error(name, "invalid value", &format!("use {expected}"));
+        }
+        value
+    }
+
+    fn error(&mut self, name: &'static str, problem: &str, remedy: &str) {
+        self.errors.push(ConfigError {
+            origin: Origin::Variable(name.into()),
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        });
+    }
+}
+
+/// Parses a gRPC target (doc/naming.md of grpc/grpc) into the authority, and the path of a Unix socket.
+fn grpc_target(text: &str) -> Option<(Endpoint, Option<PathBuf>)> {
+    const DEFAULT_PORT: u16 = 443;
+    if let Some(path) = text
+        .strip_prefix("unix://")
+        .or_else(|| text.strip_prefix("unix:"))
+    {
+        return Some((Endpoint::new("localhost", DEFAULT_PORT), Some(path.into())));
+    }
+    let address = text
+        .strip_prefix("dns:///")
+        .or_else(|| text.strip_prefix("passthrough:///"));
+    match address.unwrap_or(text) {
+        host if !host.contains([':', '/']) => Some((Endpoint::new(host, DEFAULT_PORT), None)),
+        address => Some((address.parse().ok()?, None)),
+    }
+}
+
+fn pairs(text: &str) -> Option<BTreeMap<String, String>> {
+    let pair = |pair: &str| {
+        pair.split_once(':')
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+    };
+    text.split(',').map(pair).collect()
+}
+
+fn log_filter(level: &str) -> Option<&'static str> {
+    match level.to_ascii_lowercase().as_str() {
+        // Libraries would log every HTTP/2 frame.
+        "trace" | "debug" => Some("info,weir=debug"),
+        "info" => Some("info"),
+        "warn" | "warning" => Some("warn"),
+        "error" | "fatal" | "panic" => Some("error"),
+        _ => None,
+    }
+}
+
+impl Endpoint {
+    pub(crate) fn new(host: &str, port: u16) -> Self {
+        Self {
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port,
+        }
+    }
+
+    /// Returns the form that resolvers take.
+    pub(crate) fn pair(&self) -> (&str, u16) {
+        (&self.host, self.port)
+    }
+}
+
+impl FromStr for Endpoint {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (host, port) = text.rsplit_once(':').filter(|_| !text.contains('/')).ok_or(())?;
+        Ok(Self::new(host, port.parse().map_err(drop)?))
+    }
+}
+
+impl Display for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.host.contains(':') {
+            true => write!(f, "[{}]:{}", self.host, self.port),
+            false => write!(f, "{}:{}", self.host, self.port),
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Creates `weir ratelimit`, starts its listeners, and runs its background tasks.
+
+use super::endpoints::Endpoints;
+use super::environment::{Environment, Prometheus, Source};
+use super::problems::Problems;
+use super::prometheus::Mapper;
+use super::sockets::Sockets;
+use super::state::Standalone;
+use crate::RatelimitService;
+use crate::decision::state::{Judge, StandaloneInputs};
+use crate::envoy_stats::{ServiceStat, Stats};
+use crate::server::listener::Server;
+use crate::server::tls::ServerTls;
+use crate::standalone::config::loader::Update;
+use crate::standalone::peer_discovery::Replica;
+use crate::standalone::state::off_thread;
+use crate::standalone::{config, statsd};
+use std::io;
+use std::io::Read as _;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use weir_config::{Config, ConfigError, FILE_BYTES_MAX};
+use weir_core::limit::{Limiter, Rule};
+use weir_node::admission::OnDue;
+use weir_telemetry::problem::ServiceProblem as Problem;
+
+const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Standalone {
+    /// Reads the certificates and the metrics mapping that `environment` names; blocks.
+    ///
+    /// # Errors
+    /// A certificate or key cannot be used.
+    pub fn new(environment: Environment) -> io::Result<Self> {
+        if let Source::Xds(xds) = &environment.source {
+            xds.tls
+                .as_ref()
+                .map(crate::server::tls::client_config)
+                .transpose()?;
+        }
+        let tls = environment.tls.as_ref().map(ServerTls::load).transpose()?;
+        Ok(Self {
+            problems: Problems::default(),
+            metrics: Arc::default(),
+            stats: Arc::new(Stats::new(environment.near_limit_ratio)),
+            tree: Arc::default(),
+            tls: tls.map(Arc::new),
+            mapper: environment.prometheus.as_ref().map(mapper),
+            environment,
+        })
+    }
+
+    /// Sends the initial configuration and every change to `updates`.
+    pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<Update>) {
+        match &self.environment.source {
+            Source::Files(settings) => config::files::follow(&self, settings, updates).await,
+            Source::Xds(settings) => config::xds::follow(&self, settings, updates).await,
+        }
+    }
+
+    /// Records `update`, and returns the rules that the node must load for it to take effect.
+    ///
+    /// # Errors
+    /// That of `update`; the previous configuration stays.
+    pub fn stage(&self, update: Update) -> Result<Vec<Rule>, ConfigError> {
+        let tree = update.inspect_err(|_| self.stats.count(ServiceStat::ConfigLoadError))?;
+        self.stats.count(ServiceStat::ConfigLoadSuccess);
+        self.problems.set(Problem::NoConfiguration, None);
+        self.stats.configure(&tree);
+        let rules = tree.rules().to_vec();
+        self.tree.store(Some(Arc::new(tree)));
+        Ok(rules)
+    }
+
+    /// Reloads the server certificate whenever its files change.
+    pub async fn follow_certificate(self: Arc<Self>) {
+        while let Some(tls) = self.tls.clone() {
+            tokio::time::sleep(CERTIFICATE_POLL_INTERVAL).await;
+            let error = off_thread(move || tls.reload()).await.err();
+            self.problems
+                .set(Problem::CertificateRefused, error.map(|error| error.to_string()));
+        }
+    }
+
+    /// Returns the private key of the server certificate, which replicas usually share.
+    #[must_use]
+    pub fn tls_secret(&self) -> Option<Vec<u8>> {
+        self.tls.as_deref().map(ServerTls::secret)
+    }
+
+    /// Pushes statistics to statsd, for the last time when `stop` ends.
+    pub async fn push_statistics(self: Arc<Self>, stop: impl Future) {
+        let Some(settings) = &self.environment.statsd else {
+            return;
+        };
+        let (mut sink, mut stop) = (statsd::Sink::new(settings), std::pin::pin!(stop));
+        let mut is_last = false;
+        while !is_last {
+            is_last = tokio::time::timeout(settings.interval, &mut stop).await.is_ok();
+            let service = Arc::clone(&self);
+            sink.flush(off_thread(move || service.stats.counters()).await, &self.stats)
+                .await;
+        }
+    }
+
+    pub(super) fn decision_inputs(&self) -> StandaloneInputs {
+        StandaloneInputs {
+            behavior: self.environment.behavior.clone(),
+            metrics: Arc::clone(&self.metrics),
+            stats: Arc::clone(&self.stats),
+            tree: Arc::clone(&self.tree),
+        }
+    }
+
+    /// Starts to answer on `sockets`. `limiter` has the rules of the staged configuration.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn serve<C: ServiceConfig>(
+        self: &Arc<Self>,
+        sockets: Sockets,
+        config: &C,
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        replica: Arc<dyn Replica>,
+    ) -> io::Result<C::Service> {
+        config.start(|config| self.listen(sockets, config, limiter, on_due, replica))
+    }
+
+    /// Like [`Standalone::serve`], for callers inside the workspace.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    #[doc(hidden)]
+    pub fn listen(
+        self: &Arc<Self>,
+        sockets: Sockets,
+        config: &Config,
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        replica: Arc<dyn Replica>,
+    ) -> io::Result<RatelimitService> {
+        let judge = Arc::new(Judge::new(limiter, on_due, config, Some(self.decision_inputs())));
+        let endpoints = Arc::new(Endpoints {
+            service: Arc::clone(self),
+            judge: Arc::clone(&judge),
+            replica,
+        });
+        let (address, (stop, stopped)) = (sockets.address(), watch::channel(false));
+        let mut grpc = Server::new(&endpoints, Endpoints::grpc);
+        grpc.metrics = Some(Arc::clone(&self.metrics));
+        grpc.tls.clone_from(&self.tls);
+        grpc.age_max = Some(self.environment.connection_age_max);
+        // Each port has its own threads, so that a large scrape delays no call.
+        let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
+        let http = Server::new(&endpoints, Endpoints::http);
+        threads.extend(http.spawn("http", sockets.http.sockets, &stopped)?);
+        let debug = Server::new(&endpoints, Endpoints::debug);
+        threads.extend(debug.spawn("debug", sockets.debug.sockets, &stopped)?);
+        let metrics = sockets.prometheus.into_iter().flat_map(|bound| bound.sockets);
+        threads.extend(Server::new(&endpoints, Endpoints::prometheus).spawn("metrics", metrics, &stopped)?);
+        Ok(RatelimitService {
+            address,
+            judge,
+            stop,
+            threads,
+        })
+    }
+}
+
+/// The released configuration type, which only `weir::compat` can name. [`Standalone`] has public fields, so it cannot be wrapped there.
+pub trait ServiceConfig {
+    /// The released form of [`RatelimitService`].
+    type Service;
+
+    /// Calls `start` with the internal configuration.
+    ///
+    /// # Errors
+    /// Those of `start`.
+    fn start(&self, start: impl FnOnce(&Config) -> io::Result<RatelimitService>)
+    -> io::Result<Self::Service>;
+}
+
+/// An unusable file is no reason to stop: Envoy Gateway mounts it from an optional ConfigMap.
+fn mapper(settings: &Prometheus) -> Mapper {
+    let custom = settings.mapper.as_ref().and_then(|path| {
+        let mut text = String::new();
+        let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text));
+        let mapper = read.map_err(|error| error.to_string()).and_then(|_| Mapper::from_yaml(&text));
+        let warn = |error: &String| {
+            weir_telemetry::log::warn!(path = %path.display(), %error, "cannot use PROMETHEUS_MAPPER_YAML; using the default metric names");
+        };
+        mapper.inspect_err(warn).ok()
+    });
+    custom.unwrap_or_else(|| Mapper::standard(settings.in_milliseconds))
+}
+
+/// Keeps calls that relied on deref coercion compiling.
+impl<P: std::ops::Deref<Target: ServiceConfig>> ServiceConfig for P {
+    type Service = <P::Target as ServiceConfig>::Service;
+
+    fn start(
+        &self,
+        start: impl FnOnce(&Config) -> io::Result<RatelimitService>,
+    ) -> io::Result<Self::Service> {
+        P::Target::start(self, start)
+    }
+}

@@ -1,0 +1,142 @@
+//! Peer discovery through the Service in front of the replicas.
+//!
+//! A ClusterIP Service hides the pods' addresses, but each new connection reaches one of the ready pods. That pod
+//! returns the gossip addresses that it knows. envoyproxy/ratelimit answers UNIMPLEMENTED and is skipped.
+
+use std::error::Error;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::environment::Endpoint;
+use super::grpc_client;
+use super::state::Standalone;
+use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
+use crate::protocol::protobuf::BytesCodec;
+use bytes::Bytes;
+use http::uri::PathAndQuery;
+use prost::Message;
+use tokio::task::JoinSet;
+use tokio_rustls::rustls::ClientConfig;
+use weir_telemetry::log::debug;
+
+pub(crate) const METHOD: &str = "/weir.ratelimit.v1.Peers/List";
+/// Longest wait for the name, and then for the calls. A starting replica that gives up serves without the cluster's
+/// counts, so this allows for a lost packet and a throttled CPU.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// Most addresses in a reply; one live peer is enough to join.
+const ADDRESSES_MAX: usize = 64;
+
+/// The reply of one replica.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct PeerList {
+    /// The gossip address of the replica, then those of its live peers.
+    #[prost(string, repeated, tag = "1")]
+    addresses: Vec<String>,
+    /// Equal on replicas that encrypt gossip with the same key. Reveals nothing about the key.
+    #[prost(string, tag = "2")]
+    pub fingerprint: String,
+    /// The Kubernetes workload of the replica, with its namespace. Empty if it is unknown.
+    #[prost(string, tag = "3")]
+    workload: String,
+}
+
+/// The state of the cluster node behind the service.
+pub trait Replica: Send + Sync {
+    /// Returns whether the node has its peers' counts and is not shutting down.
+    fn is_ready(&self) -> bool;
+    /// Returns the number of live peers.
+    fn live_peers(&self) -> usize;
+    /// Returns the reply to a discovery call.
+    fn peers(&self) -> PeerList;
+    /// Returns the codes of the node's problems.
+    fn problem_codes(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+}
+
+impl PeerList {
+    /// Lists the replica at `own` and its `peers`.
+    #[must_use]
+    pub fn new(own: SocketAddr, peers: impl Iterator<Item = SocketAddr>, fingerprint: String) -> Self {
+        let addresses = std::iter::once(own).chain(peers).take(ADDRESSES_MAX);
+        Self {
+            addresses: addresses.map(|address| address.to_string()).collect(),
+            fingerprint,
+            workload: String::new(),
+        }
+    }
+
+    /// Names the workload of the replica.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_workload(self, workload: String) -> Self {
+        Self { workload, ..self }
+    }
+
+    /// Returns the workload of the replica, or an empty string.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn workload(&self) -> &str {
+        &self.workload
+    }
+
+    /// Returns the gossip addresses, the replica's own first.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.addresses
+            .iter()
+            .take(ADDRESSES_MAX)
+            .filter_map(|address| address.parse().ok())
+    }
+}
+
+impl Standalone {
+    /// Calls `service` (`HOST:PORT`) over `calls` new connections, and returns the replies.
+    pub async fn list_peers(&self, service: &str, calls: usize) -> Vec<PeerList> {
+        let Ok(service) = service.parse::<Endpoint>() else {
+            return Vec::new();
+        };
+        let addresses: Vec<_> =
+            match tokio::time::timeout(TIMEOUT, tokio::net::lookup_host(service.pair())).await {
+                Ok(Ok(addresses)) => addresses.collect(),
+                _ => {
+                    debug!(%service, "failed to resolve the peer service");
+                    return Vec::new();
+                }
+            };
+        let tls = self.tls.as_ref().map(|tls| tls.replica_client());
+        // A name with many addresses is covered over several rounds.
+        let first = rand::random_range(0..addresses.len().max(1));
+        let mut pending = JoinSet::new();
+        for address in addresses.into_iter().cycle().skip(first).take(calls) {
+            pending.spawn(tokio::time::timeout(
+                TIMEOUT,
+                call(address, service.clone(), tls.clone()),
+            ));
+        }
+        let replies = pending.join_all().await.into_iter().flatten();
+        let log = |error: &_| debug!(%service, %error, "peer discovery call failed");
+        replies.filter_map(|reply| reply.inspect_err(log).ok()).collect()
+    }
+}
+
+async fn call(
+    address: SocketAddr,
+    service: Endpoint,
+    tls: Option<Arc<ClientConfig>>,
+) -> Result<PeerList, Box<dyn Error + Send + Sync>> {
+    let client = grpc_client::connect(
+        tokio::net::TcpStream::connect(address).await?,
+        &service,
+        tls.map(|config| (config, service.host.as_str())),
+    )
+    .await?;
+    let mut client = client.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
+    let reply = client.unary(
+        tonic::Request::new(Bytes::new()),
+        PathAndQuery::from_static(METHOD),
+        BytesCodec,
+    );
+    Ok(PeerList::decode(reply.await?.into_inner())?)
+}

@@ -1,0 +1,45 @@
+//! The conditions of this replica that need an operator's attention.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use weir_telemetry::log::truncated;
+use weir_telemetry::problem::{self, Problem::Service};
+
+pub use weir_telemetry::problem::ServiceProblem as Problem;
+
+/// The current problems, each with its details.
+#[derive(Debug, Default)]
+pub struct Problems(Arc<problem::Problems>);
+
+impl Problems {
+    /// Raises `problem` with `detail`, or clears it.
+    pub fn set(&self, problem: Problem, detail: Option<String>) {
+        let is_active = detail.is_some();
+        let detail = truncated(&detail.unwrap_or_default()).to_owned();
+        self.0.set(
+            Service {
+                condition: problem,
+                detail,
+            },
+            is_active,
+        );
+    }
+
+    /// Returns the current problems.
+    #[must_use]
+    pub fn current(&self) -> BTreeMap<Problem, String> {
+        let conditions = self.0.current().into_iter().filter_map(|problem| match problem {
+            Service { condition, detail } => Some((condition, detail)),
+            _ => None,
+        });
+        conditions.collect()
+    }
+
+    /// Returns the set for the node's monitor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shared(&self) -> Arc<problem::Problems> {
+        Arc::clone(&self.0)
+    }
+}

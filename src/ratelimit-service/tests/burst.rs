@@ -1,0 +1,249 @@
+//! Simultaneous calls on several replicas, in a seeded order of events.
+
+use std::collections::VecDeque;
+
+use super::*;
+use crate::decision::envoy_counting::{Action, Demand};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use tokio::runtime::Runtime;
+use tokio::task::JoinHandle;
+use weir_core::limit::{Adjustment, KeyHash, Now, Outcome as Verdict};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::replication::codec::FRAME_VERSION_NEWEST;
+use weir_core::replication::{Replication, ReplicationConfig};
+use weir_node::admission::WaitLog as _;
+use weir_telemetry::clock::wall_clock;
+
+const CALLS: usize = 30;
+/// The number of replicas, the limit, and the cost of a call.
+const CASES: [(usize, u64, u64); 5] = [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
+/// With these seeds, a timeout on one of ten replicas exhausts the limit while two others have yet to use their leases.
+const MUTUAL_DENIAL_SEEDS: [u64; 3] = [379, 438, 2_284];
+const KEY: KeyHash = KeyHash(7);
+
+/// A replica with its own runtime, so that its calls run only when the test lets them.
+struct Replica {
+    judge: Arc<Judge>,
+    runtime: Runtime,
+    replication: Replication,
+    inbox: VecDeque<Vec<u8>>,
+    calls: Vec<JoinHandle<bool>>,
+}
+
+struct Replicas {
+    all: Vec<Replica>,
+    monotonic: Duration,
+}
+
+fn member(index: usize) -> (ReplicaId, SocketAddr) {
+    let id = ReplicaId {
+        node: format!("replica-{index}").parse().unwrap(),
+        generation: Generation(1),
+    };
+    (id, ([127, 0, 0, 1], u16::try_from(index).unwrap()).into())
+}
+
+impl Replica {
+    fn new(index: usize, count: usize, config: &Config, now: Now) -> Self {
+        let (rules, sync) = (config.limiter_rules(), &config.sync);
+        let limiter = Arc::new(Limiter::new(rules, sync.mode, sync.significance, 64));
+        let counters = Arc::clone(limiter.counters());
+        let mut replication = Replication::new(
+            member(index).0,
+            counters,
+            ReplicationConfig::default(),
+            index as u64,
+        );
+        replication.set_frame_version(FRAME_VERSION_NEWEST);
+        replication.set_confirmation_patience(LEASE_WAIT_MAX);
+        let peers: Vec<_> = (0..count).filter(|peer| *peer != index).map(member).collect();
+        replication.handle_membership(&peers, now);
+        limiter.set_replicas(replication.replicas());
+        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        Self {
+            judge: Arc::new(Judge::new(limiter, on_due, config, None)),
+            runtime: runtime.enable_time().start_paused(true).build().unwrap(),
+            replication,
+            inbox: VecDeque::new(),
+            calls: Vec::new(),
+        }
+    }
+
+    fn call(&mut self, cost: u64) {
+        let judge = Arc::clone(&self.judge);
+        let demand = Demand {
+            rule: 0,
+            key: KEY,
+            limit: None,
+            action: Action::Add(cost),
+        };
+        let is_admitted = async move {
+            judge.count_each(vec![demand], None).await[0].decision.outcome == Verdict::Admitted
+        };
+        self.calls.push(self.runtime.spawn(is_admitted));
+        self.run_calls(Duration::ZERO);
+    }
+
+    /// Lets `time` pass for the calls, and runs those that are ready.
+    fn run_calls(&self, time: Duration) {
+        self.runtime.block_on(async {
+            tokio::time::advance(time).await;
+            for _ in 0..4 {
+                tokio::task::yield_now().await;
+            }
+        });
+    }
+
+    fn is_done(&self) -> bool {
+        self.calls.iter().all(JoinHandle::is_finished)
+    }
+
+    fn count(&self) -> u64 {
+        let limiter = self.judge.limiter();
+        limiter.adjust(0, KEY, Adjustment::Count(0), wall_clock()).used[0]
+    }
+}
+
+impl Replicas {
+    fn new(count: usize, limit: u64) -> Self {
+        let yaml = format!(
+            "node_id: a\nratelimit: {{listen: '127.0.0.1:0', domains: [{{domain: edge, descriptors: [{{key: k, windows: [{limit}/year]}}]}}]}}"
+        );
+        let config = Config::from_yaml("w.yaml", &yaml).unwrap();
+        let mut replicas = Self {
+            all: Vec::new(),
+            monotonic: Duration::ZERO,
+        };
+        let now = replicas.now();
+        replicas.all = (0..count)
+            .map(|index| Replica::new(index, count, &config, now))
+            .collect();
+        replicas.idle(Duration::from_millis(300));
+        replicas
+    }
+
+    fn now(&self) -> Now {
+        Now {
+            monotonic: self.monotonic,
+            wall: wall_clock(),
+        }
+    }
+
+    /// One turn of the gossip thread of a replica, which receives at most `frames`.
+    fn gossip(&mut self, index: usize, frames: usize) {
+        let now = self.now();
+        let Replica {
+            replication, inbox, ..
+        } = &mut self.all[index];
+        for frame in inbox.drain(..frames.min(inbox.len())) {
+            replication.handle_datagram(&frame, now).unwrap();
+        }
+        replication.handle_local_change(now);
+        if now.monotonic >= replication.poll_timeout() {
+            replication.handle_timeout(now);
+        }
+        while let Some(transmit) = self.all[index].replication.poll_transmit() {
+            for to in &*transmit.to {
+                self.all[usize::from(to.port())]
+                    .inbox
+                    .push_back(transmit.payload.clone());
+            }
+        }
+    }
+
+    fn idle(&mut self, time: Duration) {
+        let (step, end) = (Duration::from_millis(20), self.monotonic + time);
+        while self.monotonic < end {
+            self.monotonic += step;
+            for index in 0..self.all.len() {
+                self.all[index].run_calls(step);
+                self.gossip(index, usize::MAX);
+            }
+        }
+    }
+
+    /// Returns the number of admitted calls. Waits for leases run out only `with_timeouts`.
+    fn burst(&mut self, cost: u64, with_timeouts: bool, rng: &mut StdRng) -> u64 {
+        let (mut started, deadline) = (0, self.monotonic + Duration::from_millis(150));
+        while started < CALLS || !self.all.iter().all(Replica::is_done) {
+            self.monotonic += Duration::from_micros(10);
+            assert!(self.monotonic < deadline, "calls are stuck");
+            let index = rng.random_range(0..self.all.len());
+            match rng.random_range(0..10) {
+                0..3 if started < CALLS => {
+                    self.all[index].call(cost);
+                    started += 1;
+                }
+                // The calls of one replica are slow to use their leases.
+                3 if index != 1 || rng.random_bool(0.1) => {
+                    // A replica that has answered its calls gets far ahead of the others.
+                    let is_ahead = started == CALLS && self.all[index].is_done();
+                    let millis = if is_ahead || with_timeouts && rng.random_bool(0.5) {
+                        6
+                    } else {
+                        0
+                    };
+                    self.all[index].run_calls(Duration::from_millis(millis));
+                }
+                _ => self.gossip(index, 2),
+            }
+        }
+        let admitted = |replica: &mut Replica| {
+            let calls = replica.calls.drain(..);
+            calls
+                .map(|call| u64::from(replica.runtime.block_on(call).unwrap()))
+                .sum::<u64>()
+        };
+        self.all.iter_mut().map(admitted).sum()
+    }
+}
+
+#[test]
+fn a_burst_gets_exactly_the_limit_and_all_its_hits_are_counted() {
+    for (count, limit, cost) in CASES {
+        for seed in 0..10 {
+            let case = format!("{count} replicas, limit {limit}, cost {cost}, seed {seed}");
+            let mut replicas = Replicas::new(count, limit);
+            let admitted = replicas.burst(cost, false, &mut StdRng::seed_from_u64(seed));
+            assert_eq!(admitted, limit / cost, "{case}");
+            replicas.idle(Duration::from_secs(1));
+            for replica in &replicas.all {
+                assert_eq!(replica.count(), CALLS as u64 * cost, "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
+    let mut all_timeouts = 0;
+    for (count, limit, cost) in CASES {
+        for seed in (0..30).chain(MUTUAL_DENIAL_SEEDS) {
+            let mut replicas = Replicas::new(count, limit);
+            let admitted = replicas.burst(cost, true, &mut StdRng::seed_from_u64(seed));
+            let overdue = |replica: &Replica| replica.judge.metrics.confirmations().overdue();
+            let timeouts: u64 = replicas.all.iter().map(overdue).sum();
+            assert!(
+                (limit / cost..=limit / cost + timeouts).contains(&admitted),
+                "{count} replicas, limit {limit}, cost {cost}, seed {seed}: {admitted} admitted, {timeouts} timeouts"
+            );
+            all_timeouts += timeouts;
+        }
+    }
+    assert!(all_timeouts > 150, "{all_timeouts}");
+}
+
+#[test]
+fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
+    // The first replica is the arbiter, and no gossip reaches it from here on.
+    let mut replicas = Replicas::new(3, 2);
+    let asked = &mut replicas.all[1];
+    asked.call(1);
+    let state = |replica: &Replica| (replica.is_done(), replica.judge.metrics.confirmations().overdue());
+    asked.run_calls(Duration::from_millis(9));
+    assert_eq!(state(asked), (false, 0));
+    asked.run_calls(Duration::from_millis(2));
+    assert_eq!(state(asked), (true, 1));
+}
