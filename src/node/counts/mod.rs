@@ -15,16 +15,14 @@ pub(crate) mod waits;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use self::denials::Denials;
 use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
 use ban_log::BanLog;
-use rules::RuleCounters;
 use weir_config::Config;
-use weir_core::limit::{Decision, DenialReason, Limiter, Outcome, Rules, UnixMillis};
+use weir_core::limit::{Decision, Limiter, Outcome, Rules, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::NOTICE;
 

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use http::header::{self, HeaderValue};
-use http::{HeaderMap, StatusCode};
+use http::header::HeaderValue;
+use http::StatusCode;
 
-use super::render::{Format, accepted_format, render};
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
 use crate::upstream::UpstreamError;

@@ -23,7 +23,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, SpanData};
 use rand::Rng;
 
-use super::access_log::{Outcome, Verdict};
+use super::access_log::Outcome;
 use weir_config::Config;
 
 /// Longest wait for the last spans of a node that stops.

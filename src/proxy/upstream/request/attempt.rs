@@ -3,12 +3,9 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use http::{Response, Version};
-use hyper::body::Frame;
 
 use crate::protocol::body::{Progress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
