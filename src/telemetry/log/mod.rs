@@ -1,8 +1,9 @@
 //! Logging macros whose targets stay stable when code moves.
 //!
-//! A target is what people filter by: `weir::cluster=debug`. `tracing` takes the path of the module, which begins with
-//! the name of its crate, `weir_cluster`; the macros here write it as a module of the released library. A module that has
-//! got another name gives its former one: `info!(target: "weir::cluster::steward", "…")`.
+//! Users filter logs by target, as in `weir::cluster=debug`. The `target` module derives it from the module path.
+
+#[doc(hidden)]
+pub mod target;
 
 pub use crate::{__debug as debug, __error as error, __info as info, __warn as warn};
 
@@ -59,26 +60,6 @@ pub fn truncated(text: &str) -> &str {
     &text[..text.floor_char_boundary(FIELD_BYTES_MAX)]
 }
 
-/// The bytes of `module` with the first `_` written as `::`, for the target of a module in a crate `weir_…`.
-#[doc(hidden)]
-#[must_use]
-pub const fn spelled<const N: usize>(module: &str) -> [u8; N] {
-    let from = module.as_bytes();
-    let mut to = [b':'; N];
-    let (mut read, mut written, mut is_past) = (0, 0, false);
-    while read < from.len() {
-        if from[read] == b'_' && !is_past {
-            is_past = true;
-            written += 2;
-        } else {
-            to[written] = from[read];
-            written += 1;
-        }
-        read += 1;
-    }
-    to
-}
-
 /// One event of `tracing` at a level, whose target is the module that says it.
 #[doc(hidden)]
 #[macro_export]
@@ -89,8 +70,8 @@ macro_rules! __log {
     ($level:ident, $($event:tt)+) => {
         ::tracing::event!(
             target: {
-                const MODULE: &str = ::core::module_path!();
-                const BYTES: [u8; MODULE.len() + 1] = $crate::log::spelled(MODULE);
+                const MODULE: &str = $crate::log::target::released_module(::core::module_path!());
+                const BYTES: [u8; MODULE.len() + 6] = $crate::log::target::prefixed(MODULE);
                 const TARGET: &str = match ::core::str::from_utf8(&BYTES) {
                     Ok(target) => target,
                     Err(_) => MODULE,
@@ -133,17 +114,12 @@ macro_rules! __debug {
 
 #[cfg(test)]
 mod tests {
-    use super::{FIELD_BYTES_MAX, spelled, truncated};
+    use super::{FIELD_BYTES_MAX, truncated};
 
     #[test]
     fn long_text_is_truncated_at_a_character_boundary() {
         let fits = "a".repeat(FIELD_BYTES_MAX);
         assert_eq!(truncated(&fits), fits);
         assert_eq!(truncated(&format!("{}ü", &fits[1..])), &fits[1..]);
-    }
-
-    #[test]
-    fn a_target_names_the_module_of_the_released_library() {
-        assert_eq!(&spelled("weir_cluster::a_b"), b"weir::cluster::a_b");
     }
 }
