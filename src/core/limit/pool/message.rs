@@ -9,6 +9,9 @@ use bincode::{Decode, Encode};
 
 use super::balance::Shape;
 
+/// The largest [`PoolReport::idle_millis`].
+pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
+
 /// The state of a pool on one node. The newest report replaces all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolReport {

@@ -23,7 +23,7 @@ pub(crate) use self::balance::{Balance, Shape};
 pub use self::claim::Permit;
 pub(crate) use self::claim::SAVED_FROM;
 pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
-pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(crate) use self::message::{IDLE_MILLIS_MAX, PoolGrant, PoolRecall, PoolReport, Refunds};
 pub(super) use self::state::Progress;
 use self::state::Urgency;
 pub(crate) use self::state::{ANSWER_LASTS, Pool, Queue, Sharing};

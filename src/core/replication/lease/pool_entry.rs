@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::limit::UnixMillis;
-use crate::limit::pool::{Balance, PoolReport, Shape};
+use crate::limit::pool::{Balance, IDLE_MILLIS_MAX, PoolReport, Shape};
 use crate::replication::log::OriginIndex;
 
 /// See the module.
@@ -47,8 +47,11 @@ impl Entry {
     /// Replaces the report with a newer one.
     pub(super) fn set_report(&mut self, report: &PoolReport) {
         if report.term != self.report.term || report.term == 0 {
-            (self.granted, self.overdue) = (0, 0);
-            (self.charged, self.refunded) = (report.charged, report.refunds.refunded);
+            // A slow node can start several terms before it reads that its costs are charged.
+            let repeats = (report.used, report.charged) == (self.report.used, self.report.charged);
+            let is_charged = repeats && report.idle_millis >= IDLE_MILLIS_MAX && self.report.term > 0;
+            self.charged = if is_charged { self.charged } else { report.charged };
+            (self.granted, self.overdue, self.refunded) = (0, 0, report.refunds.refunded);
         }
         self.report = *report;
         self.granted = self.granted.max(report.granted);

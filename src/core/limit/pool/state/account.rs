@@ -6,7 +6,7 @@ use weir_rules::UnixMillis;
 
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
-use crate::limit::pool::message::{PoolGrant, PoolReport};
+use crate::limit::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
@@ -141,7 +141,7 @@ impl Pool {
             wanted: self.waiters.cost(),
             next_cost: self.waiters.next_cost(),
             nanos_to_full: self.balance.to_nanos(self.shape, 0)[0],
-            idle_millis: now.0.saturating_sub(self.spent_at.0).min(1_000),
+            idle_millis: now.0.saturating_sub(self.spent_at.0).min(IDLE_MILLIS_MAX),
             has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
             has_queued: self.waiters.queued() > 0,
             needs_decision: self.waiters.queued() < self.waiters.len(),
