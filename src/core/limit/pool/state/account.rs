@@ -182,6 +182,7 @@ impl Pool {
             return false;
         };
         let is_newest = grant.serial >= account.acknowledged && grant.granted >= account.granted;
+        let is_latest = grant.serial == account.sent;
         let gained = grant.granted.saturating_sub(account.granted);
         account.unused = account.unused.saturating_add(gained);
         account.granted += gained;
@@ -190,7 +191,7 @@ impl Pool {
             (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
-        let is_closed = (grant.is_closed || is_bucket && implicit == 0) && grant.serial == account.sent;
+        let is_closed = (grant.is_closed || is_bucket && implicit == 0) && is_latest;
         let kept_max = if account.may_keep { implicit } else { 0 };
         let (unreported, used) = (self.unreported, self.used);
         self.serve_fitting(sharing, now);
@@ -206,7 +207,8 @@ impl Pool {
                 .replace(self.shape, [grant.nanos_to_full, others], now);
             self.balance
                 .charge(self.shape, self.spent().wrapping_sub(self.charged));
-            has_denied |= self.deny_hopeless(Duration::from_nanos(others), now);
+            // The answer to an earlier report can be for a longer queue.
+            has_denied |= self.deny_hopeless(Duration::from_nanos(others) * u32::from(is_latest), now);
         }
         if is_bucket {
             self.keep_unused(kept_max);
