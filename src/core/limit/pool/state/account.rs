@@ -76,12 +76,11 @@ impl Pool {
 
     /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
     pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<u64> {
-        let (unused, holds) = (
-            self.account.as_ref()?.unused,
-            self.refunds.pending * u64::from(self.has_holds),
-        );
+        // A slow arbiter may also get no further turn to report the tokens that it has granted to itself.
+        let is_at_risk = self.has_holds || self.refunds.pending > self.shape.significant();
+        let unused = self.account.as_ref()?.unused;
         let amount = if self.shape.is_bucket() {
-            holds
+            self.refunds.pending * u64::from(is_at_risk)
         } else {
             self.held() + unused
         };
