@@ -236,7 +236,11 @@ impl Model {
                 .change
                 .as_ref()
                 .map(|(during, after)| (instant(during), *after)),
-            reset: self.reset.as_ref().map(instant),
+            // A reset can miss the hits that are in transit.
+            reset: self
+                .reset
+                .as_ref()
+                .map(|during| instant(&(during.start - self.replication..during.end))),
             replication: Duration::ZERO,
             precision: Duration::ZERO,
         }
