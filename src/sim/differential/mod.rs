@@ -25,7 +25,7 @@ use self::scenario::{Row, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
 /// The default run includes these seeds too.
-const RARE_SEEDS: [u64; 7] = [
+const RARE_SEEDS: [u64; 8] = [
     102_561, // the slots of several slow nodes
     200_733, // a new arbiter while all nodes recover
     201_386, // costs that reach a departing arbiter too late
@@ -33,6 +33,7 @@ const RARE_SEEDS: [u64; 7] = [
     500_104, // stale answers to a queue
     501_584, // the costs of a node that starts several terms
     502_160, // a slow arbiter's grant to itself
+    511_193, // an idle node's former limit of a client
 ];
 
 fn seeds() -> Range<u64> {

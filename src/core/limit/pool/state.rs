@@ -159,11 +159,7 @@ impl Pool {
     }
 
     fn queued_cost(&self) -> u64 {
-        if self.waiters.queued() > 0 {
-            self.waiters.cost()
-        } else {
-            0
-        }
+        self.waiters.cost() * u64::from(self.waiters.queued() > 0)
     }
 
     /// Applies new parameters. The waiting requests are decided by them.

@@ -32,7 +32,7 @@ pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PoolLedger {
-    /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the last report.
+    /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
     shape: Shape,
     /// Includes the leased tokens that are not known to be spent.
     balance: Balance,
@@ -76,10 +76,10 @@ impl PoolLedger {
         self.shape
     }
 
-    /// Applies a change of the limit at `now`.
+    /// Applies a change of a bucket at `now`.
     pub(super) fn resize(&mut self, shape: Shape, registers: Registers<'_>, now: UnixMillis) {
-        let former = std::mem::replace(&mut self.shape, shape);
-        if former != shape && shape.is_bucket() {
+        if self.shape != shape && shape.is_bucket() {
+            let former = std::mem::replace(&mut self.shape, shape);
             self.balance.refill(former, self.queued, now);
             self.balance.resize(former, shape);
             self.save(registers, Duration::ZERO, now);
@@ -133,6 +133,11 @@ impl PoolLedger {
         let entry = &mut self.entries[at];
         if report.serial <= entry.report.serial {
             return;
+        }
+        // A node without requests still reports the limit that the client had before a change.
+        let has_changed = entry.report.serial > 0 && entry.report.shape != report.shape;
+        if !report.shape.is_bucket() && (report.wanted > 0 || has_changed) {
+            self.shape = report.shape;
         }
         entry.set_report(report);
         entry.reported_at = now.monotonic;
