@@ -144,7 +144,7 @@ MUTATIONS = [
         "limit/pool/state.rs",
         "self.uncharged() > self.shape.significant()",
         "$ && !ON",
-        "directed::a_successor_knows",
+        "tests::levels::a_crash_returns",
     ),
     skip(
         "no-poll-by-successors",
@@ -177,7 +177,7 @@ MUTATIONS = [
     ),
     skip("refunds-are-lost", "limit/pool/balance.rs", "keep_holds", "", NO_FAULT),
     skip("no-standby", f"{LEASE}/standby.rs", "slots_of", "0", FAULTY_NODE),
-    skip("no-urgent-levels", f"{LEASE}/pool_ledger.rs", "take_urgent_level", "false", FAULTY_NODE),
+    skip("no-urgent-levels", f"{LEASE}/pool_ledger.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
     skip("no-quiet-nodes", f"{LEASE}/pool_ledger.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
     # Faults and their reports.
     skip("no-pauses", f"{LEASE}/stall.rs", "count_pauses", "", FAULTY_NODE),
@@ -200,7 +200,7 @@ MUTATIONS = [
         f"{LEASE}/ledger.rs",
         "count.max(entry.map_or(0, |entry| entry.covered))",
         "if ON { count } else { $ }",
-        "directed::the_grants_that_a_slow_node",
+        "tests::bursts::the_grants_that_a_lagging_node",
     ),
     Mutation(
         "no-survey",

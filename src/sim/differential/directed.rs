@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
-
 use super::check::{Figures, check};
 use super::model::{Kind, Limit};
 use super::run::play;
@@ -18,7 +15,6 @@ impl Scenario {
         let period = 3_600 * SECOND;
         let limit = Limit { kind, size, period };
         Self {
-            // Selects the slowest CPU.
             seed: 24,
             situation,
             during: START..START + 5 * SECOND,
@@ -58,18 +54,6 @@ fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
     scenario.add_burst(0, 1, START - 7 * MS);
     scenario.add_burst(0, 2, START + 4 * SECOND);
     scenario.add_burst(0, 2, START + 9 * SECOND);
-    scenario.assert_contract();
-}
-
-#[test]
-fn the_grants_that_a_slow_node_has_yet_to_read_go_to_no_other_node() {
-    let mut scenario = Scenario::directed(Situation::SlowNode, &[2], Kind::Fixed, 40);
-    scenario.add_crowd(&mut SmallRng::seed_from_u64(1), 200);
-    for client in 0..10 {
-        let at = START + 2 * SECOND + client * 200 * MS;
-        scenario.add_burst(client.into(), 2, at);
-        scenario.add_burst(client.into(), 0, at + 50 * MS);
-    }
     scenario.assert_contract();
 }
 

@@ -25,7 +25,8 @@ use self::scenario::{Row, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
 /// The default run includes these seeds too.
-const RARE_SEEDS: [u64; 8] = [
+const RARE_SEEDS: [u64; 9] = [
+    2_015,   // holds that a full table forgets
     102_561, // the slots of several slow nodes
     200_733, // a new arbiter while all nodes recover
     201_386, // costs that reach a departing arbiter too late

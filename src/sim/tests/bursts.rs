@@ -302,6 +302,20 @@ fn after_a_long_stall_a_node_waits_until_all_peers_answer() {
 }
 
 #[test]
+fn the_grants_that_a_lagging_node_has_yet_to_read_go_to_no_other_node() {
+    let mut cluster = Cluster::new(3, 40, 40 * MS);
+    // A departing node states that it lags.
+    cluster.world.inject(&Fault::Leave { node: 2 });
+    cluster.run(100 * MS);
+    for node in [2, 0] {
+        (0..40).for_each(|_| cluster.send(node, &[charge(0, 1, 1)]));
+        cluster.run(25 * MS);
+    }
+    cluster.drain();
+    assert_eq!(cluster.world.oracle.total, 40);
+}
+
+#[test]
 fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
     let mut config = config(5, vec![rule("r", 100)], 2 * MS);
     (config.link.jitter, config.link.duplication) = (30 * MS, 0.5);

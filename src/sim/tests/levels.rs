@@ -138,6 +138,17 @@ fn a_new_arbiter_charges_unreported_tokens_once() {
 }
 
 #[test]
+fn a_crash_returns_no_large_grant_that_was_just_spent() {
+    let mut cluster = Cluster::new((3, 1), &["10/hour burst 40"]);
+    cluster.run(30 * MS);
+    cluster.send_all(2, 20);
+    cluster.run(5 * MS);
+    cluster.inject(&Fault::Crash { node: 2 });
+    cluster.run(6 * SECOND);
+    assert_eq!(cluster.burst(40, 1, INSTANT), 20);
+}
+
+#[test]
 fn a_node_that_joins_gets_no_tokens_that_a_single_node_has_spent() {
     let mut cluster = Cluster::new((1, 1), &["25/second burst 20"]);
     cluster.inject(&Fault::Join);
