@@ -8,6 +8,8 @@ mod converge;
 mod cpu;
 #[cfg(test)]
 mod differential;
+#[cfg(test)]
+mod digest;
 pub mod exact;
 mod fault;
 mod flood;

@@ -361,6 +361,8 @@ impl World {
     /// Tells the oracle of a final decision, and checks the invariants.
     fn record(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
         let is_admitted = decision.outcome == Outcome::Admitted;
+        #[cfg(test)]
+        crate::digest::record_decision(self.now, node, decision);
         self.note(|| format!("n{node} {charges:x?} {decision:?}"));
         let mut rows: SmallVec<[(RowKey, u64); 4]> = SmallVec::new();
         for state in decision.windows.iter().filter(|state| state.is_window()) {

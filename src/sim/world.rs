@@ -373,6 +373,8 @@ impl World {
         let at = &self.nodes[node];
         let wall = at.now(self.now).wall;
         let decision = at.limiter.check(&[Charge { rule, key, hits }], wall);
+        #[cfg(test)]
+        crate::digest::record_decision(self.now, node, &decision);
         let mut touched = Vec::new();
         for state in decision.windows.iter().filter(|state| state.is_window()) {
             let id = at.limiter.rules()[rule].id(state.period);
@@ -688,6 +690,8 @@ impl World {
     }
 
     fn transmit(&mut self, from: usize, to: usize, frame: &[u8]) {
+        #[cfg(test)]
+        crate::digest::record((self.now, from, to, frame));
         // Sealing adds 45 bytes.
         let bytes = frame.len() + 45;
         for at in self.network.send(from, to, bytes, self.now, &mut self.rng) {

@@ -1,0 +1,58 @@
+//! A hash of all datagrams and decisions of each test, which shows that a refactoring changed no behavior.
+//!
+//! With `WEIR_DIGESTS=FILE`, each test thread appends its name and its hash to the file. The hashes of events are summed, so the
+//! sum of the unnamed worker threads does not depend on their scheduling.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::io::Write;
+use std::time::Duration;
+
+use weir_core::limit::Decision;
+
+struct Digest {
+    thread: String,
+    sum: Cell<u32>,
+}
+
+thread_local! {
+    static DIGEST: Digest = Digest {
+        thread: std::thread::current().name().unwrap_or("worker").to_owned(),
+        sum: Cell::new(0),
+    };
+}
+
+pub(crate) fn record(event: impl Hash) {
+    let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(event) as u32;
+    DIGEST.with(|digest| digest.sum.set(digest.sum.get().wrapping_add(hash)));
+}
+
+pub(crate) fn record_decision(now: Duration, node: usize, decision: &Decision) {
+    record((
+        now,
+        node,
+        std::mem::discriminant(&decision.outcome),
+        decision.due.is_due(),
+    ));
+    for state in &decision.windows {
+        record((
+            now,
+            state.rule,
+            state.window,
+            state.limit,
+            state.remaining,
+            state.reset_seconds,
+        ));
+    }
+}
+
+impl Drop for Digest {
+    fn drop(&mut self) {
+        if let Some(path) = std::env::var_os("WEIR_DIGESTS") {
+            let mut file = File::options().create(true).append(true).open(path).unwrap();
+            let line = format!("{} {}\n", self.thread, self.sum.get());
+            file.write_all(line.as_bytes()).unwrap();
+        }
+    }
+}
