@@ -14,11 +14,14 @@
 //! production code.
 
 pub mod bounded;
-pub mod limit;
+pub mod clients;
+pub mod decide;
+pub mod gossip;
+mod lease;
 pub mod membership;
 pub mod number;
 pub mod readings;
-pub mod replication;
+mod table;
 
 pub use weir_rules::text;
 

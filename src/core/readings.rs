@@ -1,7 +1,7 @@
 //! What a node says of its counts to an operator: plain numbers, for shells that do not know each other.
 
-use crate::limit::UnixMillis;
 use crate::replica::ReplicaId;
+use weir_rules::UnixMillis;
 
 /// What one replica did with a row.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::Write;
 use std::time::Duration;
 
-use weir_core::limit::Decision;
+use weir_core::decide::Decision;
 
 struct Digest {
     thread: String,

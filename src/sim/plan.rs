@@ -10,20 +10,18 @@ use rand::{Rng, SeedableRng};
 use serde::Serialize;
 use thiserror::Error;
 
-use weir_core::limit::{
+use crate::checks::oracle::Violation;
+use crate::cluster::network::Link;
+use crate::cluster::node::EPOCH;
+use crate::exact;
+use crate::exact::{ExactLimiter, UPSTREAM_DELAY};
+use crate::world::admission::Request;
+use crate::world::membership::BoundedWorld;
+use crate::world::state::{World, WorldConfig};
+use weir_core::bounded::{RosterConfig, RosterRecord};
+use weir_core::decide::{
     Charge, Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WaitLimits, WindowLimit,
 };
-
-use weir_core::bounded::{RosterConfig, RosterRecord};
-
-use crate::exact::{self, ExactLimiter, UPSTREAM_DELAY};
-
-use super::network::Link;
-use super::node::EPOCH;
-use super::oracle::Violation;
-use super::rumours::BoundedWorld;
-use super::waits::Request;
-use super::world::{World, WorldConfig};
 
 /// Requests of one plan at most: some minutes of work.
 const REQUESTS_MAX: f64 = 5_000_000.0;

@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-use crate::limit::{SyncMode, UnixMillis};
 use crate::replica::ReplicaId;
+use weir_rules::{SyncMode, UnixMillis};
 
 /// Why a replica takes no share of a window. Nothing changed; asking again later may succeed, except after
 /// [`Blocked::Leaving`], [`Blocked::Superseded`] and [`Blocked::Forgotten`], which are final.

@@ -10,26 +10,23 @@
 //! `rules` names the parts that the model checker breaks one at a time, to show that each is needed.
 
 mod blocked;
-mod escrow;
+pub(crate) mod escrow;
 #[cfg(test)]
 pub(crate) mod model;
 mod record;
 mod rights;
-#[cfg(test)]
-mod rights_tests;
 mod roster;
-#[cfg(test)]
-mod roster_tests;
-mod rules;
+mod safety_rules;
 mod share;
+pub(crate) mod share_source;
+pub(crate) mod transfer;
 mod will;
-#[cfg(test)]
-mod will_tests;
 
 pub use blocked::Blocked;
+pub use escrow::sightings::Sight;
 pub use escrow::{
-    AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, Sight,
-    WillStatus, grace,
+    AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, WillStatus,
+    grace,
 };
 pub use record::{RecordError, RosterRecord};
 pub use rights::{Account, Answer, Ask, Rights, allowance};

@@ -8,12 +8,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::bounded::{EstateRecord, RosterRecord, Sight};
-use crate::replica::{NodeId, ReplicaId};
-use crate::replication::codec::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
-
-use super::changes::LimitChanges;
+use super::limit_changes::LimitChanges;
 use super::mode::{Announcement, ModeVersion};
+use crate::bounded::escrow::sightings::Sight;
+use crate::bounded::{EstateRecord, RosterRecord};
+use crate::replica::{NodeId, ReplicaId};
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 
 /// How long a node that vanished still counts as sharing the limits: longer than a restart, so that the
 /// divisor of significance does not jump with every flap.
@@ -282,5 +282,4 @@ fn newest_generations(sightings: &[Sighting]) -> BTreeMap<NodeId, crate::replica
 }
 
 #[cfg(test)]
-#[path = "members_tests.rs"]
 mod tests;

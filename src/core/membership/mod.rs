@@ -2,10 +2,10 @@
 //!
 //! Pure: what membership reports and the time come in, one consistent view goes out.
 
-mod changes;
+mod limit_changes;
 mod members;
 mod mode;
 
-pub use changes::{ChangeError, LimitChange, LimitChanges};
+pub use limit_changes::{ChangeError, LimitChange, LimitChanges};
 pub use members::{Attributes, Member, MemberTable, Presence, Sighting, View};
 pub use mode::{Announcement, ModeError, ModeVersion, Span};

@@ -9,7 +9,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::bounded::AnnouncedMode;
-use crate::limit::{Limiter, SyncMode, UnixMillis};
+use crate::decide::Limiter;
+use weir_rules::{SyncMode, UnixMillis};
 
 /// How long before a switch that involves bounded mode every node has to have heard of it, or windows that
 /// start soon after have no shares: fifty rounds of membership at its default pace.
@@ -274,5 +275,4 @@ impl FromStr for Announcement {
 }
 
 #[cfg(test)]
-#[path = "mode_tests.rs"]
 mod tests;

@@ -15,13 +15,12 @@ mod scenario;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rand::SeedableRng;
-use rand::rngs::SmallRng;
-use weir_core::replication::LinkState;
-
 use self::check::Figures;
 use self::run::{Player, Verdict};
 use self::scenario::{Row, SECOND, Scenario, Situation};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+use weir_core::gossip::LinkState;
 
 const SEEDS: u64 = 600;
 /// The default run includes these seeds too.

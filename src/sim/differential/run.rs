@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
-use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
-use weir_core::limit::{self, Algorithm, Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits};
-use weir_core::replication::{LeaseIncident, LinkState, lease_incidents};
-
 use super::model::{Kind, Limit};
 use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
-use crate::Fault;
-use crate::cpu::{Cpu, DEAD_AFTER};
-use crate::network::Link;
-use crate::waits::{Exchange, Request};
-use crate::world::{World, WorldConfig};
+use crate::cluster::fault::Fault;
+use crate::cluster::network::Link;
+use crate::world::admission::{Exchange, Request};
+use crate::world::state::{World, WorldConfig};
+use crate::world::turns::{Cpu, DEAD_AFTER};
+use weir_core::clients::{ClientId, OverrideKind, family_id};
+use weir_core::decide;
+use weir_core::decide::{Algorithm, Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits};
+use weir_core::gossip::LinkState;
+use weir_core::replication::{LeaseIncident, lease_incidents};
 
 /// The CPU time per byte of a datagram.
 const PER_BYTE: Duration = Duration::from_nanos(30);
@@ -111,12 +112,12 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
 }
 
 /// Returns the rules of `scenario`, with this `first` limit.
-fn rules(scenario: &Scenario, first: Limit) -> Vec<limit::Rule> {
+fn rules(scenario: &Scenario, first: Limit) -> Vec<decide::Rule> {
     let rule = |(place, text): (usize, &Rule)| {
         let limits = limits(text, if place == 0 { first } else { text.limit });
         // IDs are hashes of names.
         let name = format!("r{}-{place}", scenario.seed);
-        let mut rule = limit::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
+        let mut rule = decide::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
         if text.is_shared {
             rule.count_by = CountBy::All;
         }

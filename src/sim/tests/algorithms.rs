@@ -8,13 +8,12 @@ use rand::{Rng, SeedableRng};
 use serde::Serialize;
 use serde_json::json;
 
-use weir_core::limit::{Algorithm, Charge, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis, WaitLimits};
-
-use crate::fault::Fault;
-use crate::network::Link;
-use crate::node::EPOCH;
-use crate::waits::Request;
-use crate::world::{World, WorldConfig};
+use crate::cluster::fault::Fault;
+use crate::cluster::network::Link;
+use crate::cluster::node::EPOCH;
+use crate::world::admission::Request;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{Algorithm, Charge, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis, WaitLimits};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -6,13 +6,12 @@ use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::{Algorithm, Charge, Hits, KeyHash, Rule, SyncMode, UnixMillis, WaitLimits};
-use weir_core::replication::LinkState;
-
-use crate::fault::Fault;
-use crate::network::Link;
-use crate::waits::{Request, WaitReport};
-use crate::world::{World, WorldConfig};
+use crate::cluster::fault::Fault;
+use crate::cluster::network::Link;
+use crate::world::admission::{Request, WaitReport};
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{Algorithm, Charge, Hits, KeyHash, Rule, SyncMode, UnixMillis, WaitLimits};
+use weir_core::gossip::LinkState;
 
 const MS: Duration = Duration::from_millis(1);
 

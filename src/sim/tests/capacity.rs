@@ -5,13 +5,13 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, RowKey, Rule, SyncMode, WaitLimits};
+use crate::cluster::fault::Fault;
+use crate::world::admission::Request;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, WaitLimits};
+use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
+use weir_core::limit::CapacityLoss;
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
-
-use crate::fault::Fault;
-use crate::waits::Request;
-use crate::world::{World, WorldConfig};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
@@ -265,7 +265,7 @@ fn a_join_costs_in_proportion_to_the_history_and_an_idle_node_does_not() {
 fn a_join_after_a_long_history_completes_on_a_lossy_network() {
     let mut cluster = Cluster::new(2, 1_024, &["6000/month"]);
     cluster.add_history(2_000, 20);
-    let link = crate::network::Link {
+    let link = crate::cluster::network::Link {
         loss: 0.1,
         ..cluster.world.config.link
     };

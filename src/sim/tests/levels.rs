@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use weir_core::limit::Outcome;
-
 use super::pools::{Cluster, KEY, MS, SECOND, charge, rule};
-use crate::fault::Fault;
+use crate::cluster::fault::Fault;
+use weir_core::decide::Outcome;
 
 const INSTANT: Duration = Duration::ZERO;
 

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use weir_core::limit::Rule;
-
 use super::pools::{Cluster, MS, SECOND, charge, rule};
-use crate::fault::Fault;
-use crate::waits::{Exchange, Request};
+use crate::cluster::fault::Fault;
+use crate::world::admission::{Exchange, Request};
+use weir_core::decide::Rule;
 
 /// Returns a rule that counts failed logins.
 fn login(limit: &str) -> Rule {

@@ -5,16 +5,15 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::{
+use super::seed_count;
+use crate::cluster::fault::Fault;
+use crate::cluster::network::Link;
+use crate::world::admission::Request;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{
     Adjustment, Algorithm, Charge, CountBy, Decision, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis,
     WaitLimits,
 };
-
-use super::seed_count;
-use crate::fault::Fault;
-use crate::network::Link;
-use crate::waits::Request;
-use crate::world::{World, WorldConfig};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);

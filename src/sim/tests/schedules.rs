@@ -7,14 +7,15 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::Significance;
-use weir_core::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
-use weir_core::replication::ReplicationConfig;
-
 use super::{env, seed_count};
-use crate::{
-    Fault, FaultReport, Flood, Link, Schedule, ScheduleReport, World, WorldConfig, run_resets, run_schedule,
-};
+use crate::cluster::fault::{Fault, FaultReport};
+use crate::cluster::flood::Flood;
+use crate::cluster::network::Link;
+use crate::scenarios::gossip::{Schedule, ScheduleReport, run_schedule};
+use crate::scenarios::resets::run_resets;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{Hits, KeyHash, Outcome, Rule, Significance, SyncMode};
+use weir_core::gossip::ReplicationConfig;
 
 /// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> ScheduleReport {

@@ -6,12 +6,14 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::Significance;
-use weir_core::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
-use weir_core::replication::ReplicationConfig;
-
 use super::{env, seed_count};
-use crate::{Fault, Link, World, WorldConfig};
+use crate::cluster::fault::Fault;
+use crate::cluster::network::Link;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{
+    Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, Significance, SyncMode, UnixMillis,
+};
+use weir_core::gossip::ReplicationConfig;
 
 const CLIENT: KeyHash = KeyHash(1);
 

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use weir_core::bounded::RosterConfig;
-use weir_core::limit::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
-
 use super::seed_count;
-use crate::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
+use crate::cluster::fault::Fault;
+use crate::scenarios::gossip::{Schedule, run_schedule};
+use crate::world::admission::Request;
+use crate::world::membership::BoundedWorld;
+use crate::world::state::{World, WorldConfig};
+use weir_core::bounded::RosterConfig;
+use weir_core::decide::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 const LIMIT: u64 = 20;
 

@@ -1,6 +1,6 @@
 //! By which mode another node decides which window, as far as it said.
 
-use crate::limit::{SyncMode, UnixMillis};
+use weir_rules::{SyncMode, UnixMillis};
 
 /// A cluster-wide mode as a node announces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

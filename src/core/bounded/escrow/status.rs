@@ -1,11 +1,10 @@
 //! What operators see of roster, shares and wills.
 
-use crate::limit::{Period, Window};
-use crate::replica::ReplicaId;
-
 use super::super::blocked::Blocked;
 use super::super::roster::MemberStatus;
 use super::{Departure, Escrow};
+use crate::replica::ReplicaId;
+use weir_rules::{Period, Window};
 
 /// Everything that an operator may ask about.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use rand::{Rng, SeedableRng};
 use super::modes::Modes;
 use super::*;
 use crate::bounded::MemberStatus;
-use crate::limit::{KeyHash, Window};
 use crate::replica::Generation;
+use weir_rules::{KeyHash, Window};
 
 const SKEW: u64 = 500;
 const PERIOD_MS: u64 = 10_000;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::super::rules::Rules;
 use super::super::{Account, Ask, Rights};
 use super::{Part, holds, violates};
+use crate::bounded::safety_rules::Rules;
 
 const SAFE: &str = "never more than the limit is admitted";
 const CONSERVED: &str = "no right is lost or made";

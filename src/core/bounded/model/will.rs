@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use stateright::{Model, Property};
 
-use super::super::rules::Rules;
 use super::super::{Estate, EstateRecord, Membership};
 use super::{Part, holds, violates};
-use crate::limit::{KeyHash, UnixMillis, Window};
+use crate::bounded::safety_rules::Rules;
 use crate::replica::{Generation, ReplicaId};
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 const SAFE: &str = "never more than the limit is admitted";
 const KEPT: &str = "who left in order left an heir that owns its rights";

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::limit::UnixMillis;
-use crate::replica::ReplicaId;
-
 use super::super::blocked::Blocked;
 use super::{End, Roster, STARTS_MAX, boot_of};
+use crate::replica::ReplicaId;
+use weir_rules::UnixMillis;
 
 /// In the order in which it is told.
 impl Roster {

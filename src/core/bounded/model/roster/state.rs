@@ -6,8 +6,8 @@ use super::super::super::roster::Roster;
 use super::super::super::{Membership, RosterRecord};
 use super::super::Part;
 use super::{LIMITS, Scenario, TICK};
-use crate::limit::{KeyHash, UnixMillis, Window};
 use crate::replica::ReplicaId;
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {

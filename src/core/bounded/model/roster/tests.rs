@@ -1,5 +1,6 @@
 use super::super::{holds, violates, walks};
-use super::{Rules, SAFE, Scenario};
+use super::{SAFE, Scenario};
+use crate::bounded::safety_rules::Rules;
 
 fn join() -> Scenario {
     Scenario {

@@ -1,0 +1,21 @@
+//! The rights of one row, as decisions spend them and transfers give them away.
+
+use crate::bounded::Account;
+use crate::table::{Counters, RowRef};
+
+/// See the module.
+pub(super) struct RowAccount<'a> {
+    pub(super) counters: &'a Counters,
+    pub(super) row: RowRef,
+}
+
+impl Account for RowAccount<'_> {
+    fn left(&self) -> u64 {
+        let view = self.counters.view(self.row);
+        view.map_or(0, |view| view.rights())
+    }
+
+    fn deduct(&mut self, hits: u64) -> u64 {
+        self.counters.take_rights(self.row, hits).unwrap_or(0)
+    }
+}

@@ -1,0 +1,102 @@
+//! What this replica may spend by itself: the shares that it took, and those of replicas whose wills it executed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Known;
+use super::row_transfers::RowTransfers;
+use crate::bounded::share_source::Shares as _;
+use crate::bounded::{ShareTable, allowance, replica_hash};
+use crate::gossip::rows::origin::Origins;
+use crate::replica::ReplicaId;
+use crate::table::{RowRef, RowView};
+use weir_rules::{Now, UnixMillis};
+
+/// A replica that has no share of a window yet decides within so long of its start, or not soon: what it needs
+/// to hear takes a round of gossip. Until then its lack of rights proves nothing.
+const DECISION_GRACE: Duration = Duration::from_secs(1);
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Holdings {
+    /// Without it nothing moves.
+    shares: Option<Arc<ShareTable>>,
+    /// Whose rows are this replica's own beside its own, and their hashes.
+    inherited: Vec<(ReplicaId, u64)>,
+}
+
+impl Holdings {
+    /// Lets rights move: `shares` says what this replica holds.
+    pub(super) fn set_shares(&mut self, shares: Arc<ShareTable>) {
+        self.shares = Some(shares);
+    }
+
+    /// Whether this replica takes shares at all.
+    pub(super) fn exist(&self) -> bool {
+        self.shares.is_some()
+    }
+
+    /// The rows of `replica` are this one's own from now on.
+    pub(super) fn inherit(&mut self, replica: &ReplicaId) {
+        if self.inherited.iter().all(|(id, _)| id != replica) {
+            self.inherited.push((replica.clone(), replica_hash(replica)));
+        }
+    }
+
+    /// Forgets those of whom nothing is left that could be spent.
+    pub(super) fn forget_spent(&mut self, origins: &Origins) {
+        let shares = self.shares.as_ref();
+        self.inherited.retain(|(id, _)| {
+            shares.is_some_and(|shares| shares.holds(id)) || origins.index_of(id).is_some()
+        });
+    }
+
+    /// Whether this replica may yet take a share of windows that start at `start`.
+    pub(super) fn may_grow(&self, start: UnixMillis, now: Now) -> bool {
+        let is_undecided = |shares: &Arc<ShareTable>| !shares.is_decided(start);
+        self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(DECISION_GRACE)
+    }
+
+    /// Whether this replica goes on alone with windows that start at `start`, which others may have spent from before.
+    pub(super) fn resumes(&self, start: UnixMillis) -> bool {
+        self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
+    }
+
+    /// The share of a row that `peer` would have if it went by the same members.
+    pub(super) fn estimate(&self, peer: &ReplicaId, limit: u64, row: &RowView) -> Option<u64> {
+        let shares = self.shares.as_ref()?;
+        shares.estimate(peer, limit, row.key.key, row.key.window)
+    }
+
+    /// What this replica may consume of a row in all, given its `transfers`: docs/internals/bounded.md, §5.
+    pub(super) fn allowance(
+        &self,
+        known: Known<'_>,
+        row: RowRef,
+        view: &RowView,
+        transfers: Option<&RowTransfers>,
+    ) -> u64 {
+        let (Some(shares), Some(limit)) = (&self.shares, view.limit) else {
+            return 0;
+        };
+        let own = known.origins.me();
+        let counts = |holder: &ReplicaId| holder == own || self.inherited.iter().any(|(id, _)| id == holder);
+        let share = shares.share_of(counts, limit, view.key.key, view.key.window);
+        let granted_to_me = transfers.map_or(0, RowTransfers::received);
+        let granted_to_others = self
+            .inherited
+            .iter()
+            .map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_to(*hash)));
+        let state = known.rows.get(row);
+        let consumed_by_others = self.inherited.iter().map(|(id, _)| {
+            let index = known.origins.index_of(id);
+            let peer = index.and_then(|index| state?.peer(index));
+            peer.map_or(0, |peer| peer.count())
+        });
+        allowance(
+            share,
+            granted_to_others.chain([granted_to_me]),
+            consumed_by_others,
+        )
+    }
+}

@@ -1,0 +1,736 @@
+//! How rights to bounded rows move between replicas: asks, grants, and when a denial is certain.
+//!
+//! Owns what is known of each row's transfers ([`RowTransfers`]) and who is asked when; the rules that say how much
+//! moves are [`crate::bounded::Rights`]. Promises that an allowance is raised only to what is this replica's
+//! own, whatever arrives in whatever order: shares that it took or inherited, and grants that a giver deducted
+//! before it told of them, less what those it inherited from consumed.
+//!
+//! In reading order: `holdings` (what this replica may spend by itself), `row_transfers` (what is known of one row),
+//! and here: looking for rights, answering who looks for them, and telling decisions and those who wait.
+
+mod account;
+mod holdings;
+mod row_transfers;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use self::account::RowAccount;
+use self::holdings::Holdings;
+use self::row_transfers::{RowTransfers, Search};
+use crate::bounded::{Answer, Ask, Rights, ShareTable, priority, replica_hash};
+use crate::gossip::codec::{COUNT_MAX, Grant, Transfer, TransferKind};
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::{Origin, Origins};
+use crate::gossip::rows::row::RowState;
+use crate::gossip::rows::store::RowStore;
+use crate::replica::ReplicaId;
+use crate::table::tokens::Short;
+use crate::table::{Counters, RowRef, RowView};
+use weir_rules::{Now, RowKey, UnixMillis};
+
+/// A replica without a share of a window that has just begun first waits so long for its own: the roster decides
+/// when the window starts, and until then others' rights are not needed.
+const OWN_SHARE_PATIENCE: Duration = Duration::from_millis(10);
+
+/// So long a denied request counts as one that rights are looked for, whether it waits or comes again.
+const WANT_LASTS: Duration = Duration::from_millis(100);
+
+/// Rights on their way from one peer to another are with neither of them. That all are empty has to stand for so
+/// long, some round trips of one data centre, where a request wants several hits: parts of them may be anywhere. A
+/// single right is soon spent where it went.
+const EMPTY_STANDS: Duration = Duration::from_millis(5);
+
+/// Rows that look again in one go, so that frames from peers are not kept waiting.
+const RETRIES_MAX: usize = 1 << 12;
+
+/// Totals of transfers since start, and what is under way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransferStats {
+    /// Asks sent, repeated ones included.
+    pub asks: u64,
+    /// Hits granted to others.
+    pub granted: u64,
+    /// Hits received in grants.
+    pub received: u64,
+    /// Answers to asks of this replica that said their sender is empty.
+    pub answers_empty: u64,
+    /// Rows with transfers now: those that asked, were asked, or of which a peer granted something.
+    pub rows: u64,
+    /// Of them, those of which every live peer has said that it is empty.
+    pub exhausted: u64,
+}
+
+/// What transfers go by: the table that requests spend from, and what is known of rows and replicas.
+#[derive(Clone, Copy)]
+pub(crate) struct Known<'a> {
+    pub(crate) counters: &'a Counters,
+    pub(crate) rows: &'a RowStore,
+    pub(crate) origins: &'a Origins,
+}
+
+impl Known<'_> {
+    /// Returns the hits of `key` that belong to no replica's count, because its row was evicted.
+    pub(crate) fn inherited(self, key: &RowKey) -> u64 {
+        let state = self.counters.find(key).and_then(|row| self.rows.get(row));
+        let replicated = state.map_or(0, |state| state.peers_sum());
+        self.counters.peers_of(key).saturating_sub(replicated)
+    }
+}
+
+/// Why a row is looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// It admitted something: it asks before it runs dry.
+    Ahead,
+    /// Somebody wants more than there is.
+    Need,
+}
+
+/// A peer that may be asked.
+struct Candidate {
+    index: OriginIndex,
+    hash: u64,
+    /// What it may have left by all that was heard of it.
+    believed: u64,
+}
+
+/// The transfers of all rows.
+pub(crate) struct Transfers {
+    holdings: Holdings,
+    /// Every live peer understands frames that move rights.
+    is_understood: bool,
+    /// Nothing is asked for or granted any more.
+    leaving: bool,
+    /// Gone through in the order of the rows, so that a simulation can be repeated.
+    rows: HashMap<RowRef, RowTransfers>,
+    /// When rows look again for rights that somebody waits for.
+    retries: BTreeSet<(Duration, RowRef)>,
+    /// What is to be sent, by peer.
+    outgoing: BTreeMap<OriginIndex, Vec<Transfer>>,
+    stats: TransferStats,
+}
+
+impl Transfers {
+    pub(crate) fn new() -> Self {
+        Self {
+            holdings: Holdings::default(),
+            is_understood: true,
+            leaving: false,
+            rows: HashMap::new(),
+            retries: BTreeSet::new(),
+            outgoing: BTreeMap::new(),
+            stats: TransferStats::default(),
+        }
+    }
+
+    /// Lets rights move: `shares` says what this replica holds.
+    pub(crate) fn set_shares(&mut self, shares: Arc<ShareTable>) {
+        self.holdings.set_shares(shares);
+    }
+
+    /// Whether every live peer understands frames that move rights.
+    pub(crate) fn set_understood(&mut self, is_understood: bool) {
+        self.is_understood = is_understood;
+    }
+
+    /// This replica leaves: it asks nobody, since what it were granted would be lost to the others until its heir has
+    /// it, and grants nothing.
+    pub(crate) fn handle_leave(&mut self) {
+        self.leaving = true;
+    }
+
+    /// Whether requests of this replica may lack rights at all.
+    pub(crate) fn are_possible(&self) -> bool {
+        self.holdings.exist()
+    }
+
+    /// Whether asks and answers of peers are heeded.
+    pub(crate) fn are_open(&self) -> bool {
+        self.holdings.exist() && self.is_understood
+    }
+
+    /// When the next row looks again, or something is to be sent.
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        if !self.outgoing.is_empty() {
+            return Some(Duration::ZERO);
+        }
+        self.retries.first().map(|(at, _)| *at)
+    }
+
+    /// All that was asked and answered since the last call, by peer.
+    pub(crate) fn take_outgoing(&mut self) -> BTreeMap<OriginIndex, Vec<Transfer>> {
+        std::mem::take(&mut self.outgoing)
+    }
+
+    /// Totals for metrics.
+    pub(crate) fn stats(&self) -> TransferStats {
+        TransferStats {
+            rows: self.rows.len() as u64,
+            ..self.stats
+        }
+    }
+
+    /// What `subject` granted of `row`, as it goes over the wire.
+    pub(crate) fn grants_of(&self, row: RowRef, subject: OriginIndex) -> Vec<Grant> {
+        self.rows
+            .get(&row)
+            .map_or_else(Vec::new, |transfers| transfers.grants_of(subject))
+    }
+
+    /// Whether this replica has granted something of `row`.
+    pub(crate) fn has_granted(&self, row: RowRef) -> bool {
+        self.rows.get(&row).is_some_and(RowTransfers::has_granted)
+    }
+
+    /// The row is gone.
+    pub(crate) fn drop_row(&mut self, row: RowRef) {
+        let Some(transfers) = self.rows.remove(&row) else {
+            return;
+        };
+        self.stats.exhausted -= u64::from(transfers.is_exhausted());
+        if let Some(at) = transfers.retry_at() {
+            self.retries.remove(&(at, row));
+        }
+    }
+
+    // What the roster decides.
+
+    /// A share of the windows that start at `start` was decided: rows that were made before get theirs, and
+    /// whoever was told that there is nothing here hears that there is.
+    pub(crate) fn reassess(&mut self, known: Known<'_>, start: UnixMillis) {
+        known.counters.reassess(start, |row, view| {
+            // First: from the moment that it has its rights, requests spend them.
+            self.charge_former(known, row, view);
+            self.allowance(known, row, view)
+        });
+        self.review(known, |window_start| window_start == start);
+    }
+
+    /// Of a window that this replica resumes alone, all rights are its own: those too that replicas which are gone had
+    /// spent. Whatever they consumed and no grant covers is taken off, as if this replica had granted it to them.
+    pub(crate) fn charge_former(&mut self, known: Known<'_>, row: RowRef, view: &RowView) {
+        if !view.bounded || !self.holdings.resumes(view.key.window.start) {
+            return;
+        }
+        let peers = known.rows.get(row).map_or(&[][..], RowState::peers);
+        let gone = peers.iter().filter_map(|peer| {
+            let origin = known.origins.get(peer.origin())?;
+            (!origin.is_live()).then(|| (peer.count(), origin.hash()))
+        });
+        let mut gone: SmallVec<[(u64, u64); 8]> = gone.collect();
+        // A row names so many takers and no more: those who spent most come first.
+        gone.sort_unstable_by(|one, other| other.cmp(one));
+        let transfers = self.rows.entry(row).or_default();
+        let covered = gone
+            .into_iter()
+            .map(|(consumed, former)| transfers.cover(former, consumed))
+            .fold(0, u64::saturating_add);
+        if covered > 0 {
+            known.counters.consume(row, covered);
+            self.show_peers(known, row);
+        }
+    }
+
+    /// From now on the rows of these replicas are this one's own.
+    pub(crate) fn inherit(&mut self, known: Known<'_>, replicas: &[ReplicaId]) {
+        for replica in replicas.iter().filter(|replica| *replica != known.origins.me()) {
+            self.holdings.inherit(replica);
+        }
+        self.review(known, |_| true);
+    }
+
+    /// Forgets those whom this replica inherited from and of whom nothing is left that could be spent.
+    pub(crate) fn forget_spent(&mut self, origins: &Origins) {
+        self.holdings.forget_spent(origins);
+    }
+
+    /// These replicas have inherited: that they were empty proves nothing any more.
+    pub(crate) fn note_heirs(&mut self, known: Known<'_>, heirs: &[ReplicaId]) {
+        let hashes: Vec<u64> = heirs.iter().map(replica_hash).collect();
+        for row in self.rows_where(|_, _| true) {
+            if let Some(transfers) = self.rows.get_mut(&row) {
+                hashes.iter().for_each(|hash| transfers.note_gain_of(*hash));
+            }
+            self.reopen(known, row);
+        }
+    }
+
+    /// Looks anew at the rows with transfers whose windows start at one of `starts`: this replica's rights may
+    /// have risen, and those who asked in vain are told.
+    fn review(&mut self, known: Known<'_>, starts: impl Fn(UnixMillis) -> bool) {
+        let of_start = |row: &RowRef, _: &RowTransfers| {
+            let window = known.counters.window_of(*row);
+            window.is_some_and(|window| starts(window.start))
+        };
+        for row in self.rows_where(of_start) {
+            let Some(view) = known.counters.view(row).filter(|view| view.bounded) else {
+                continue;
+            };
+            self.reopen(known, row);
+            let left = self.raise(known, row, &view);
+            // Its allowance may have been raised before: rows that were made without a share are told first.
+            self.tell_askers(known, row, &view, left);
+        }
+    }
+
+    // What membership shows.
+
+    /// These peers were out of reach: what they said before, and what they did not hear since, is of no use.
+    pub(crate) fn doubt(&mut self, origins: &Origins, peers: &[OriginIndex]) {
+        let peers = peers.iter().filter_map(|peer| origins.get(*peer));
+        let hashes: SmallVec<[u64; 4]> = peers.map(Origin::hash).collect();
+        for transfers in self.rows.values_mut() {
+            hashes.iter().for_each(|hash| transfers.note_gain_of(*hash));
+        }
+    }
+
+    /// Membership changed: what was certain may not be any more, and what was not may be.
+    pub(crate) fn review_certainty(&mut self, known: Known<'_>, now: Now) {
+        let live: SmallVec<[u64; 16]> = known.origins.live().map(|(_, origin)| origin.hash()).collect();
+        let is_concerned = |_: &RowRef, transfers: &RowTransfers| {
+            if transfers.is_exhausted() {
+                !transfers.are_empty(live.iter().copied())
+            } else {
+                transfers.retry_at().is_some()
+            }
+        };
+        for row in self.rows_where(is_concerned) {
+            self.reopen(known, row);
+            self.look_for_rights(known, row, Purpose::Need, now);
+        }
+    }
+
+    // Looking for rights: ahead of need, for those who wait, and until it is certain that there are none.
+
+    /// A bounded row has admitted hits: asks for more where it runs low.
+    pub(crate) fn look_ahead(&mut self, known: Known<'_>, row: RowRef, view: &RowView, now: Now) {
+        let low = view
+            .limit
+            .map_or(0, |limit| Rights::<u64>::low_water(batch(known, limit)));
+        if view.rights() >= low || !self.may_ask(known) {
+            return;
+        }
+        let transfers = self.rows.entry(row).or_default();
+        if transfers.admitted_since(view.own) {
+            self.look_for_rights(known, row, Purpose::Ahead, now);
+        }
+    }
+
+    /// A request found too few rights of a row.
+    pub(crate) fn note_wanted(&mut self, short: Short, now: Now) {
+        let transfers = self.rows.entry(short.row).or_default();
+        transfers.want(short.hits, now.monotonic + WANT_LASTS);
+    }
+
+    /// Looks for rights of a row of which more are wanted than there are.
+    pub(crate) fn look_for_wanted(&mut self, known: Known<'_>, row: RowRef, now: Now) {
+        self.look_for_rights(known, row, Purpose::Need, now);
+    }
+
+    /// Repeats what was not answered, where somebody still waits; where all were empty a while ago, the next who
+    /// wants rights has them asked once more.
+    pub(crate) fn retry(&mut self, known: Known<'_>, now: Now) {
+        for _ in 0..RETRIES_MAX {
+            let first = self.retries.first().copied();
+            let Some((_, row)) = first.filter(|(at, _)| *at <= now.monotonic) else {
+                return;
+            };
+            self.schedule(row, None);
+            self.reopen(known, row);
+            self.look_for_rights(known, row, Purpose::Need, now);
+        }
+    }
+
+    /// What a peer answered.
+    pub(crate) fn handle_answer(
+        &mut self,
+        known: Known<'_>,
+        peer: OriginIndex,
+        key: &RowKey,
+        answer: Answer,
+        now: Now,
+    ) {
+        let Some(peer) = known.origins.get(peer) else {
+            return;
+        };
+        let Some(row) = known.counters.find(key) else {
+            return;
+        };
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        let gained = transfers.handle_answer(peer.hash(), answer, now.monotonic);
+        self.stats.received += gained;
+        self.stats.answers_empty += u64::from(answer.empty);
+        if gained > 0 || !answer.empty {
+            self.reopen(known, row);
+        }
+        self.look_for_rights(known, row, Purpose::Need, now);
+    }
+
+    /// Asks for what `row` lacks, and denies those who wait once it is certain that nobody has it.
+    fn look_for_rights(&mut self, known: Known<'_>, row: RowRef, purpose: Purpose, now: Now) {
+        let view = known.counters.view(row).filter(|view| view.bounded);
+        let Some((view, limit)) = view.and_then(|view| Some((view, view.limit?))) else {
+            return self.schedule(row, None);
+        };
+        let window = view.key.window;
+        if window.end <= now.wall {
+            return;
+        }
+        let left = self.raise(known, row, &view);
+        if !self.holdings.exist() {
+            return;
+        }
+        let waiting = known.counters.waiting().largest(row);
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        let need = transfers.need(waiting, left, now.monotonic);
+        let lacks = need > left;
+        if !lacks && purpose == Purpose::Need {
+            return self.schedule(row, None);
+        }
+        let own_share_by = window.start.plus(OWN_SHARE_PATIENCE);
+        if self.holdings.may_grow(window.start, now) && now.wall < own_share_by {
+            return self.schedule(row, Some(now.monotonic + own_share_by.since(now.wall)));
+        }
+        if self.may_ask(known) {
+            let batch = batch(known, limit);
+            let search = Search {
+                left,
+                need,
+                waiting,
+                low_water: match purpose {
+                    Purpose::Ahead => Rights::<u64>::low_water(batch),
+                    Purpose::Need => 0,
+                },
+                batch,
+            };
+            self.ask_peers(known, row, &view, &search, now);
+        }
+        if lacks {
+            self.deny_or_retry(known, row, window.start, need, now);
+        }
+    }
+
+    fn ask_peers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, search: &Search, now: Now) {
+        let candidates = self.candidates(known, row, view, search.batch);
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        let peers = candidates.iter().map(|peer| (peer.hash, peer.believed));
+        for (hash, mut ask) in transfers.poll_asks(search, peers, now.monotonic) {
+            (ask.target, ask.need) = (ask.target.min(COUNT_MAX), ask.need.min(COUNT_MAX));
+            if let Some(peer) = candidates.iter().find(|peer| peer.hash == hash) {
+                self.stats.asks += 1;
+                self.tell(peer.index, view.key, TransferKind::Ask(ask));
+            }
+        }
+    }
+
+    /// The live peers, and what each may have left: the share that this replica would give it (a `batch` where it
+    /// has none to go by), and its grants, less what it is known to have consumed.
+    fn candidates(
+        &self,
+        known: Known<'_>,
+        row: RowRef,
+        view: &RowView,
+        batch: u64,
+    ) -> SmallVec<[Candidate; 16]> {
+        let transfers = self.rows.get(&row);
+        let state = known.rows.get(row);
+        let candidate = |(index, origin): (OriginIndex, &Origin)| {
+            let share = view
+                .limit
+                .and_then(|limit| self.holdings.estimate(origin.id(), limit, view));
+            let granted = transfers.map_or(0, |transfers| transfers.granted_to(origin.hash()));
+            let consumed = state
+                .and_then(|state| state.peer(index))
+                .map_or(0, |peer| peer.count());
+            let all = share.unwrap_or(batch).saturating_add(granted);
+            Candidate {
+                index,
+                hash: origin.hash(),
+                believed: all.saturating_sub(consumed),
+            }
+        };
+        known.origins.live().map(candidate).collect()
+    }
+
+    /// Rights are lacking, and whoever could be asked was: those who wait are denied if nobody has any, and else
+    /// the row looks again when the next ask is overdue. Of what was certain once it is certain for a while only.
+    fn deny_or_retry(&mut self, known: Known<'_>, row: RowRef, start: UnixMillis, need: u64, now: Now) {
+        let may_ask = self.may_ask(known);
+        let may_grow = self.holdings.may_grow(start, now);
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        let are_empty = transfers.are_empty(known.origins.live().map(|(_, origin)| origin.hash()));
+        if let Some(stands_at) = transfers.stands_empty(
+            are_empty,
+            now.monotonic,
+            EMPTY_STANDS.max(known.counters.round_trip()),
+        ) && need > 1
+            && may_ask
+            && !transfers.is_exhausted()
+            && stands_at > now.monotonic
+        {
+            return self.schedule(row, Some(stands_at));
+        }
+        let retry = transfers.next_ask_at(now.monotonic);
+        if may_grow || may_ask && !are_empty {
+            return self.schedule(row, retry);
+        }
+        if are_empty && transfers.close() {
+            self.stats.exhausted += 1;
+            self.show_peers(known, row);
+        }
+        self.schedule(row, retry.filter(|_| may_ask));
+        known.counters.waiting().exhausted(row);
+    }
+
+    /// Whether peers can be asked at all.
+    fn may_ask(&self, known: Known<'_>) -> bool {
+        self.are_open() && !self.leaving && known.origins.has_peers()
+    }
+
+    // Answering those who look for rights.
+
+    /// Answers `asker`. What is granted was deducted before this returns.
+    pub(crate) fn handle_ask(
+        &mut self,
+        known: Known<'_>,
+        asker: OriginIndex,
+        row: RowRef,
+        ask: Ask,
+        now: Now,
+    ) -> Answer {
+        let view = known.counters.view(row).filter(|view| view.bounded);
+        let Some((view, asker)) = view.zip(known.origins.get(asker)) else {
+            return nothing(true);
+        };
+        self.raise(known, row, &view);
+        let answer = self.grant(known, asker, row, &view, ask);
+        // Windows that were not decided in time have no rights to give, and are soon decided.
+        let may_grow = self.holdings.may_grow(view.key.window.start, now);
+        let empty = answer.empty && (self.leaving || !may_grow);
+        if let Some(transfers) = self.rows.get_mut(&row) {
+            transfers.note_told(asker.hash(), empty);
+        }
+        Answer { empty, ..answer }
+    }
+
+    fn grant(&mut self, known: Known<'_>, asker: &Origin, row: RowRef, view: &RowView, ask: Ask) -> Answer {
+        if !self.holdings.exist() {
+            return nothing(true);
+        }
+        let transfers = self.rows.entry(row).or_default();
+        let before = transfers.given_to(asker.hash());
+        if self.leaving || !transfers.may_grant_to(asker.hash()) {
+            return Answer {
+                granted: before,
+                empty: true,
+            };
+        }
+        let asker_first = goes_first(asker.id(), known.origins.me(), view);
+        let waiting = known.counters.waiting().largest(row);
+        let mut account = RowAccount {
+            counters: known.counters,
+            row,
+        };
+        let answer = transfers.handle_ask((asker.hash(), ask), asker_first, waiting, &mut account);
+        if answer.granted > before {
+            self.stats.granted += answer.granted - before;
+            self.show_peers(known, row);
+        }
+        answer
+    }
+
+    /// Tells those who were told that there is nothing here that there is now: `left`. Where that is too little for
+    /// a request that waits here, only those to whom this replica would yield it.
+    fn tell_askers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, left: u64) {
+        if self.leaving || !self.holdings.exist() {
+            return;
+        }
+        let largest = known.counters.waiting().largest(row);
+        if left == 0 || left == largest {
+            return;
+        }
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        let live = |asker| {
+            let mut live = known.origins.live();
+            live.find(|(_, origin)| origin.hash() == asker)
+        };
+        let mut told: SmallVec<[(OriginIndex, u64); 2]> = SmallVec::new();
+        for asker in transfers.take_told_empty(|asker| live(asker).is_some()) {
+            let Some((peer, origin)) = live(asker) else {
+                continue;
+            };
+            if left < largest && !goes_first(origin.id(), known.origins.me(), view) {
+                transfers.note_told(asker, true);
+                continue;
+            }
+            told.push((peer, transfers.given_to(asker)));
+        }
+        for (peer, granted) in told {
+            let empty = false;
+            self.tell(peer, view.key, TransferKind::Answer(Answer { granted, empty }));
+        }
+    }
+
+    /// Has `peer` told something of a row, with all else that it is told.
+    pub(crate) fn tell(&mut self, peer: OriginIndex, key: RowKey, kind: TransferKind) {
+        let outgoing = self.outgoing.entry(peer).or_default();
+        outgoing.push(Transfer { key, kind });
+    }
+
+    // What is known of a row has changed: decisions see it, and those who wait hear of it.
+
+    /// Takes in what the row of `giver` says that it granted, and to whom.
+    pub(crate) fn note_grants(
+        &mut self,
+        known: Known<'_>,
+        row: RowRef,
+        giver: OriginIndex,
+        grants: &[Grant],
+    ) {
+        let Some(hash) = known.origins.get(giver).map(Origin::hash) else {
+            return;
+        };
+        if grants.is_empty() {
+            return;
+        }
+        let me = known.origins.own().hash();
+        let transfers = self.rows.entry(row).or_default();
+        let mut news = false;
+        for grant in grants {
+            if !transfers.hear(giver, *grant) {
+                continue;
+            }
+            news = true;
+            if grant.taker == me {
+                self.stats.received += transfers.receive(hash, grant.hits);
+            } else {
+                transfers.note_gain_of(grant.taker);
+            }
+        }
+        if news {
+            self.reopen(known, row);
+            if let Some(view) = known.counters.view(row).filter(|view| view.bounded) {
+                self.raise(known, row, &view);
+            }
+            self.show_peers(known, row);
+        }
+    }
+
+    /// Lets decisions see that a peer's count of `row` has risen by `hits`. Outside of bounded mode that is an addition,
+    /// which keeps an inherited count and takes the same time for any number of replicas.
+    pub(crate) fn show_increase(&self, known: Known<'_>, row: RowRef, hits: u64) {
+        if self.rows.contains_key(&row) || !known.counters.is_plain_sum(row) {
+            self.show_peers(known, row);
+        } else {
+            known.counters.add_peers(row, hits);
+        }
+    }
+
+    /// Stores what decisions see of the peers of `row`: what they admitted, as far as it is known. `own` has what
+    /// this replica gave away in it, so what the takers admitted of that is not added again; together they are
+    /// what the cluster admitted. Of a row whose rights are exhausted, so much that all that is not left here
+    /// counts as admitted: nobody waits for what cannot come.
+    pub(crate) fn show_peers(&self, known: Known<'_>, row: RowRef) {
+        let Some(state) = known.rows.get(row) else { return };
+        if known.counters.is_register(row) {
+            let counts = state.peers().iter().map(|peer| peer.count());
+            return known.counters.store_peers(row, counts.max().unwrap_or(0));
+        }
+        let sum = state.peers_sum();
+        let transfers = self.rows.get(&row);
+        let Some((transfers, view)) = transfers.zip(known.counters.view(row)) else {
+            return known.counters.store_peers(row, sum);
+        };
+        let Some(limit) = view.limit.filter(|_| view.bounded) else {
+            return known.counters.store_peers(row, sum);
+        };
+        let given = transfers.granted_in_all();
+        if transfers.is_exhausted() {
+            let gone = limit.saturating_sub(view.allowance.max(view.own));
+            let shown = sum.saturating_sub(given).max(gone);
+            known.counters.replace_peers(row, shown);
+        } else {
+            // What was given and is not known to be spent may come back: it stops nobody.
+            known.counters.replace_peers_less(row, sum, given);
+        }
+    }
+
+    /// Raises the allowance of `row` to what it has come to, and wakes who waits for it. Returns the rights left.
+    fn raise(&mut self, known: Known<'_>, row: RowRef, view: &RowView) -> u64 {
+        let to = self.allowance(known, row, view);
+        if to <= view.allowance {
+            return view.rights();
+        }
+        known.counters.raise_and_wake(row, view.allowance, to);
+        let left = to.saturating_sub(view.own);
+        self.tell_askers(known, row, view, left);
+        left
+    }
+
+    fn allowance(&self, known: Known<'_>, row: RowRef, view: &RowView) -> u64 {
+        self.holdings.allowance(known, row, view, self.rows.get(&row))
+    }
+
+    /// Something was gained, here or elsewhere: who lacks rights of `row` may look for them again.
+    fn reopen(&mut self, known: Known<'_>, row: RowRef) {
+        if self.rows.get_mut(&row).is_some_and(RowTransfers::reopen) {
+            self.stats.exhausted -= 1;
+            self.show_peers(known, row);
+        }
+    }
+
+    /// The rows with transfers that are `concerned`, in their order: what is done for them can be repeated.
+    fn rows_where(&self, is_concerned: impl Fn(&RowRef, &RowTransfers) -> bool) -> Vec<RowRef> {
+        let concerned = self
+            .rows
+            .iter()
+            .filter(|(row, transfers)| is_concerned(row, transfers));
+        let mut rows: Vec<RowRef> = concerned.map(|(row, _)| *row).collect();
+        rows.sort_unstable();
+        rows
+    }
+
+    fn schedule(&mut self, row: RowRef, at: Option<Duration>) {
+        let Some(transfers) = self.rows.get_mut(&row) else {
+            return;
+        };
+        if let Some(former) = transfers.set_retry(at) {
+            self.retries.remove(&(former, row));
+        }
+        if let Some(at) = at {
+            self.retries.insert((at, row));
+        }
+    }
+}
+
+/// The answer of one that has nothing to give: never, if it is `empty`.
+pub(crate) fn nothing(empty: bool) -> Answer {
+    Answer { granted: 0, empty }
+}
+
+/// How much an ask is for where nobody needs more: an even part of the limit.
+fn batch(known: Known<'_>, limit: u64) -> u64 {
+    (limit / u64::from(known.origins.replicas())).max(1)
+}
+
+/// Of two that both lack rights of a row, whether it is `asker` that gets what the other has.
+fn goes_first(asker: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
+    let rank = |id| (priority(id, view.key.key, view.key.window), id);
+    rank(asker) > rank(me)
+}

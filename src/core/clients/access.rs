@@ -1,0 +1,553 @@
+//! Reads and writes the records of clients in terms of the active rules.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, RETENTION, TierHistory};
+use super::table::{LOCAL, ReadOptions};
+use super::{
+    ClientRules, ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX, RuleTraits, TraitsByRule, family_id,
+};
+use crate::decide::rules::compiled::{ClientEntry, RuleTable};
+use crate::decide::{Charge, Decision, Limiter, WindowState};
+use weir_rules::{
+    Hits, Identity, KeyHash, LimitKind, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit,
+};
+
+/// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
+const LASTING: Duration = Duration::from_secs(60);
+/// Profiles expire at multiples of this, so that short windows do not renew them all the time.
+const EXPIRY_STEP_MILLIS: u64 = 600_000;
+/// A rule consults its overrides this much longer than they matter. This outlasts the longest grace period before the audit of a window,
+/// and limits the rebuilds of the rule table, each of which scans all counters.
+const RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
+/// The size of the batches in a snapshot.
+const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
+
+/// The per-client state of a limiter.
+#[derive(Clone, Copy)]
+pub struct Clients<'l> {
+    pub(super) limiter: &'l Limiter,
+}
+
+/// The bound on runtime limits or on operator bans is reached. Nothing changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "too many clients have a runtime limit or ban (the maximum is {OVERRIDES_MAX}): remove some, or use tiers"
+)]
+pub struct TooManyOverrides;
+
+impl Limiter {
+    /// Returns the runtime limits, bans, names and tiers of single clients.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn clients(&self) -> Clients<'_> {
+        Clients { limiter: self }
+    }
+}
+
+impl<'l> Clients<'l> {
+    // Rules.
+
+    /// Like [`Limiter::set_rules`], and replaces the traits of all rules in the same step.
+    pub fn set_rules(self, rules: Vec<Rule>, traits: TraitsByRule, from: UnixMillis) {
+        let is_tracked = |traits: &RuleTraits| traits.reports || traits.tracks_tier;
+        self.store()
+            .has_tracked_rules
+            .store(traits.values().any(is_tracked), Relaxed);
+        let client_rules = ClientRules::new(&rules, traits);
+        self.limiter.change(|amended, table| {
+            let (rules, starts) = amended.configure(rules, from);
+            table.with_rules(rules, &starts, self.client_rules(client_rules))
+        });
+        self.activate();
+    }
+
+    /// Makes decisions consult the overrides of exactly the rules that use any. Call it after merging records.
+    pub fn activate(self) {
+        let is_outdated = || {
+            let (store, table) = (self.store(), self.limiter.table());
+            store.limits.families.in_use() != table.client_rules.with_limits
+                || store.bans.families.in_use() != table.client_rules.with_bans
+        };
+        // A record that arrives while its rule is released finds the previous table current.
+        while is_outdated() {
+            self.limiter.change(|_, table| {
+                table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
+            });
+        }
+    }
+
+    /// Sweeps one shard of each table, and returns the rules whose overrides have all ended to the fast path.
+    pub(crate) fn sweep(self, turn: usize, now: UnixMillis) {
+        let store = self.store();
+        store.streams().iter().for_each(|stream| stream.sweep(turn, now));
+        let is_over = |time: UnixMillis| time.plus(RELEASE_DELAY) <= now;
+        store.bans.families.release(|_, last_used| is_over(last_used));
+        let limits = &store.limits.families;
+        limits.release(|family, last_used| is_over(self.windows_end(family, last_used)));
+        self.activate();
+    }
+
+    /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
+    fn windows_end(self, family: RuleId, time: UnixMillis) -> UnixMillis {
+        let (table, counters) = (self.limiter.table(), self.limiter.counters());
+        let is_member = |place: &usize| table.client_entry(*place).is_some_and(|it| it.family == family);
+        let end_of = |place: usize| {
+            let windows = table.windows(place).iter();
+            let ends = windows.map(|it| counters.until(it.id, it.period.window_at(time)));
+            ends.fold(time, UnixMillis::max)
+        };
+        let places = table.rules.iter().map(|(place, _)| place);
+        // A node that has just started can get the rule later.
+        let end = places.filter(is_member).map(end_of).max();
+        end.unwrap_or(time.plus(RETENTION))
+    }
+
+    fn client_rules(self, rules: ClientRules) -> Arc<ClientRules> {
+        let with_limits = self.store().limits.families.in_use();
+        let with_bans = self.store().bans.families.in_use();
+        Arc::new(ClientRules {
+            with_limits,
+            with_bans,
+            ..rules
+        })
+    }
+
+    /// Returns the traits of `rule`.
+    #[must_use]
+    pub fn traits(self, rule: &Rule) -> RuleTraits {
+        self.limiter.table().client_rules.traits_of(rule)
+    }
+
+    /// Returns whether the names of the clients of `rule` may be credentials, which must stay on this node.
+    #[must_use]
+    pub fn counts_credentials(self, rule: &Rule) -> bool {
+        self.traits(rule).counts_credentials || super::looks_like_credential(&rule.count_by)
+    }
+
+    /// Returns the ID of the counters of the rule at `place` over `period`. A tier can share that of its rule.
+    #[must_use]
+    pub fn counter_id(self, place: usize, period: Period) -> Option<RuleId> {
+        let table = self.limiter.table();
+        let entry = table.windows(place).iter().find(|entry| entry.period == period);
+        entry.map(|entry| entry.id)
+    }
+
+    /// Returns the limit of `key` under the rule at `place`, in the window of `period` that contains `time`.
+    #[must_use]
+    pub fn limit_at(self, place: usize, period: Period, key: KeyHash, time: UnixMillis) -> Option<u64> {
+        let table = self.limiter.table();
+        let entry = table.windows(place).iter().find(|entry| entry.period == period)?;
+        let policy = entry.schedule.at(period.window_at(time).start);
+        // An ended limit still applies to its past windows.
+        let own = Some(table.client_entry(place)?.family)
+            .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
+            .and_then(|family| {
+                let client = ClientId::new(family, key);
+                // The clock of the node that wrote it may be ahead.
+                let is_earlier = |it: &Override| it.since() < period.window_at(time).end;
+                self.store()
+                    .limits
+                    .get(client, is_earlier)
+                    .filter(|is_earlier| *is_earlier)?;
+                self.store().window_limit(client, period, time)
+            });
+        Some(own.unwrap_or(policy.limit))
+    }
+
+    /// Returns the hits of `key` in the window of `state`, which can exceed a lowered limit. Zero for other kinds of limits.
+    #[must_use]
+    pub fn used(self, place: usize, key: KeyHash, state: &WindowState) -> u64 {
+        let (counters, window) = (self.limiter.counters(), state.window);
+        let row = self
+            .counter_id(place, state.period)
+            .filter(|_| state.is_window())
+            .and_then(|rule| {
+                let key = counters.present_key(rule, window, key);
+                counters.view(counters.find(&RowKey { rule, window, key })?)
+            });
+        row.map_or(0, |row| row.total().saturating_sub(counters.refunded(&row.key)))
+    }
+
+    /// Returns whether `key` has any usage or an automatic ban under the rule at `place`.
+    #[must_use]
+    pub fn is_counted(self, place: usize, key: KeyHash, now: UnixMillis) -> bool {
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        let states = self.limiter.peek(&[charge], now).windows;
+        states.iter().any(|state| state.remaining < state.limit)
+            || self.limiter.banned_until(place, key, now).is_some()
+    }
+
+    // Overrides.
+
+    /// Returns the active override of `client`.
+    #[must_use]
+    pub fn get(self, kind: OverrideKind, client: ClientId, now: UnixMillis) -> Option<Override> {
+        let found = self.store().overrides(kind).get(client, Override::clone);
+        found.filter(|it| it.is_active(now))
+    }
+
+    /// Calls `visit` for every active override.
+    pub fn for_each(self, kind: OverrideKind, now: UnixMillis, visit: impl FnMut(&Override)) {
+        self.store().for_each(kind, now, visit);
+    }
+
+    /// Replaces the override of `client` by one that lasts `until` then. A time in the past removes it. Returns the record.
+    ///
+    /// # Errors
+    /// [`TooManyOverrides`].
+    pub fn write(
+        self,
+        kind: OverrideKind,
+        (client, name): (ClientId, String),
+        limits: Vec<WindowLimit>,
+        until: UnixMillis,
+        now: UnixMillis,
+    ) -> Result<Override, TooManyOverrides> {
+        let table = self.store().overrides(kind);
+        if until > now
+            && table.families.active_max() >= OVERRIDES_MAX
+            && self.get(kind, client, now).is_none()
+            && self.count(kind, now) >= OVERRIDES_MAX
+        {
+            return Err(TooManyOverrides);
+        }
+        let next = table.get(client, |known| known.written_millis.saturating_add(1));
+        let record = Override {
+            client,
+            limits: LimitList(limits),
+            name,
+            written_millis: now.0.max(next.unwrap_or(0)),
+            until_millis: until.0,
+        };
+        if !self.merge(kind, record.clone(), now) {
+            return Err(TooManyOverrides);
+        }
+        Ok(record)
+    }
+
+    /// Returns the number of active overrides. Those of removed rules do not count.
+    fn count(self, kind: OverrideKind, now: UnixMillis) -> usize {
+        let (configured, mut count) = (self.store().overrides(kind).families.configured(), 0);
+        self.for_each(kind, now, |it| {
+            count += usize::from(configured.contains(&it.client.family()));
+        });
+        count
+    }
+
+    /// Merges and activates `record`. Returns false if there is no room.
+    pub(super) fn merge(self, kind: OverrideKind, record: Override, now: UnixMillis) -> bool {
+        let is_stored = self.store().overrides(kind).merge(record, LOCAL, now);
+        self.activate();
+        is_stored
+    }
+
+    /// Returns whether a runtime `limit` of a client takes effect under `rule`.
+    #[must_use]
+    pub fn is_enforced(self, rule: &Rule, limit: WindowLimit) -> bool {
+        let is_replaced = |known: &WindowLimit| known.replaces(limit) && known.period == limit.period;
+        rule.mode_in(self.limiter.mode()) != SyncMode::Bounded && rule.windows.iter().any(is_replaced)
+    }
+
+    /// Returns the names of the rules that have a runtime limit of a client which none of their tiers enforces.
+    #[must_use]
+    pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
+        if self.store().limits.families.is_unused() {
+            return Vec::new();
+        }
+        let rules = self.limiter.rules();
+        let mut families: HashMap<RuleId, Vec<&Rule>> = HashMap::new();
+        for (_, rule) in rules.iter() {
+            families.entry(family_id(rule)).or_default().push(rule);
+        }
+        let mut names = std::collections::BTreeSet::new();
+        self.for_each(OverrideKind::Limits, now, |it| {
+            let tiers = families.get(&it.client.family()).map_or(&[][..], Vec::as_slice);
+            let is_enforced = |limit: &WindowLimit| tiers.iter().any(|tier| self.is_enforced(tier, *limit));
+            if !it.limits.0.iter().all(is_enforced) {
+                names.extend(tiers.first().map(|tier| super::family_name(tier)));
+            }
+        });
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns whether there is any runtime limit or operator ban.
+    #[must_use]
+    pub fn has_overrides(self, now: UnixMillis) -> bool {
+        let kinds = [OverrideKind::Limits, OverrideKind::Ban];
+        kinds.into_iter().any(|kind| self.count(kind, now) > 0)
+    }
+
+    // Names and tiers.
+
+    /// Returns whether any rule needs [`Clients::track`] for each request.
+    #[inline]
+    #[must_use]
+    pub fn are_tracked(self) -> bool {
+        self.store().has_tracked_rules.load(Relaxed)
+    }
+
+    /// Returns whether a recorded `name` may have been truncated or escaped.
+    #[must_use]
+    pub fn may_be_inexact(self, name: &str) -> bool {
+        const LONGEST_ESCAPE: usize = "\\u{10ffff}".len();
+        name.len() + LONGEST_ESCAPE > self.limiter.names().bytes_max()
+            || name.contains(['\\', char::REPLACEMENT_CHARACTER])
+    }
+
+    /// Replicates the name and the tier of a client of the rule at `place`, if that rule reports usage or tracks tiers.
+    pub fn track(self, place: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
+        let table = self.limiter.table();
+        let Some(entry) = table.client_entry(place).filter(|entry| entry.is_tracked()) else {
+            return;
+        };
+        let ends = table.windows(place).iter().map(|it| {
+            let window = it
+                .window_at(now)
+                .map_or_else(|| it.period.window_at(now), |(window, _)| window);
+            window.end
+        });
+        let ends = ends.chain(table.meter(place).map(|meter| meter.shown_until(now)));
+        let expires = ends.fold(now.plus(LASTING), UnixMillis::max);
+        let bytes_max = self.limiter.names().bytes_max();
+        let name = (!entry.counts_credentials && bytes_max > 0).then_some(|| identity.printable(bytes_max));
+        self.write_profile(entry, key, name, expires, now);
+    }
+
+    /// Replicates the name of the client that `decision` on `charges` has denied, if it stays limited for a while.
+    #[cold]
+    pub fn share_if_limited(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
+        let denied = decision
+            .denier()
+            .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
+        let Some(&charge) = denied.filter(|_| self.store().profiles.len() < LIMITED_NAMES_MAX) else {
+            return;
+        };
+        let (place, key) = (charge.rule, charge.key);
+        let table = self.limiter.table();
+        let is_long = |period: Period| period.nominal() > LASTING;
+        if table.gate(place).is_none() && !table.windows(place).iter().any(|it| is_long(it.period)) {
+            return;
+        }
+        let wait = self
+            .limiter
+            .peek(&[charge], now)
+            .denier()
+            .map(|state| state.reset_seconds);
+        if let Some(wait) = wait.map(Duration::from_secs).filter(|wait| *wait >= LASTING) {
+            self.share_name(&table, place, key, now.plus(wait), now);
+        }
+    }
+
+    /// Replicates the names of the clients that have used half of a long window. For a node that is about to leave.
+    pub fn hand_off_names(self, now: UnixMillis) {
+        let (table, mut places) = (self.limiter.table(), HashMap::new());
+        for (place, _) in table.rules.iter() {
+            let long = table
+                .windows(place)
+                .iter()
+                .filter(|it| it.period.nominal() > LASTING);
+            places.extend(long.map(|it| (it.id, place)));
+        }
+        if places.is_empty() {
+            return;
+        }
+        self.limiter.counters().for_each_live(|_, row| {
+            if row.limit.is_some_and(|limit| row.total() >= limit.div_ceil(2))
+                && row.key.window.end > now.plus(LASTING)
+                && self.store().profiles.len() < LIMITED_NAMES_MAX
+                && let Some(place) = places.get(&row.key.rule)
+            {
+                self.share_name(&table, *place, row.key.key, row.key.window.end, now);
+            }
+        });
+    }
+
+    fn share_name(self, table: &RuleTable, place: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
+        let entry = table.client_entry(place);
+        if let Some(entry) = entry.filter(|entry| !entry.counts_credentials && !entry.is_tracked())
+            && let Some(name) = self.limiter.names().name(key)
+        {
+            self.write_profile(entry, key, Some(|| name), expires, now);
+        }
+    }
+
+    fn write_profile(
+        self,
+        entry: &ClientEntry,
+        key: KeyHash,
+        name: Option<impl FnOnce() -> String>,
+        expires: UnixMillis,
+        now: UnixMillis,
+    ) {
+        let (profiles, client) = (&self.store().profiles, ClientId::new(entry.family, key));
+        let known = profiles.get(client, |it| (it.tier, it.expires_millis, !it.name.is_empty()));
+        let is_current = known.is_some_and(|(tier, expires_millis, has_name)| {
+            tier.current == entry.tier.0 && expires_millis >= expires.0 && (has_name || name.is_none())
+        });
+        if !is_current {
+            let profile = Profile {
+                client,
+                name: name.map(|name| name()).unwrap_or_default(),
+                tier: TierHistory::after(known.map(|(tier, ..)| tier), entry.tier, now),
+                expires_millis: expires.0.next_multiple_of(EXPIRY_STEP_MILLIS),
+            };
+            profiles.merge(profile, LOCAL, now);
+        }
+    }
+
+    /// Returns the [`tier_id`](super::tier_id) of the last request of `key` before `time`, if the rule at `place` tracks that.
+    #[must_use]
+    pub fn tier_at(self, place: usize, key: KeyHash, time: UnixMillis) -> Option<RuleId> {
+        let table = self.limiter.table();
+        let entry = table.client_entry(place).filter(|entry| entry.is_tracked())?;
+        let client = ClientId::new(entry.family, key);
+        self.store().profiles.get(client, |profile| profile.tier.at(time))
+    }
+
+    /// Returns the replicated name of `key`, which is never a credential.
+    #[must_use]
+    pub fn shared_name(self, key: KeyHash) -> Option<String> {
+        let (store, named) = (self.store(), |name: &String| {
+            (!name.is_empty()).then(|| name.clone())
+        });
+        (store.profiles.find_by_key(key, |it| named(&it.name)))
+            .or_else(|| store.limits.find_by_key(key, |it| named(&it.name)))
+            .or_else(|| store.bans.find_by_key(key, |it| named(&it.name)))
+    }
+
+    /// Returns the name of `key`, as this node has seen it or a peer has replicated it.
+    #[must_use]
+    pub fn name(self, key: KeyHash) -> Option<String> {
+        self.limiter.names().name(key).or_else(|| self.shared_name(key))
+    }
+
+    /// Returns up to `count` keys whose replicated names `matches` accepts. Scans all names.
+    #[must_use]
+    pub fn find_shared(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
+        let mut keys = Vec::new();
+        let mut visit = |client: ClientId, name: &str| {
+            if keys.len() < count && matches(name) {
+                keys.push(client.key());
+            }
+        };
+        self.store().bans.for_each_active(|it| visit(it.client, &it.name));
+        self.store()
+            .limits
+            .for_each_active(|it| visit(it.client, &it.name));
+        self.store().profiles.for_each(|it| visit(it.client, &it.name));
+        keys
+    }
+
+    // Snapshots.
+
+    /// Passes all records to `write`, in batches that [`Clients::restore`] accepts.
+    ///
+    /// # Errors
+    /// The first error of `write`.
+    pub fn export<E>(self, write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
+        self.export_after(&[0; ClientStore::STREAMS], write)
+    }
+
+    /// Returns the versions of the newest runtime limit and the newest ban.
+    #[must_use]
+    pub fn override_versions(self) -> [u64; 2] {
+        let [limits, bans, _] = self.store().streams();
+        [limits.head(), bans.head()]
+    }
+
+    /// Like [`Clients::export`], for the changes after `versions`. Omits the streams for which it has no version.
+    ///
+    /// # Errors
+    /// The first error of `write`.
+    pub fn export_after<E>(
+        self,
+        versions: &[u64],
+        mut write: impl FnMut(u8, &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let options = ReadOptions {
+            bytes_max: SNAPSHOT_BATCH_BYTES,
+            except_from: None,
+            has_names: true,
+        };
+        for ((index, stream), mut after) in (0..).zip(self.store().streams()).zip(versions.iter().copied()) {
+            // A record that changes meanwhile moves to the end of the log, so a second pass reads that end.
+            for _ in 0..2 {
+                let head = stream.head();
+                while after < head {
+                    let (bytes, covered) = stream.read(after..head, options);
+                    if !bytes.is_empty() {
+                        write(index, &bytes)?;
+                    }
+                    after = covered;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Merges one batch of [`Clients::export`]. Returns false if it is malformed.
+    #[must_use]
+    pub fn restore(self, stream: u8, bytes: &[u8], now: UnixMillis) -> bool {
+        let streams = self.store().streams();
+        let stream = streams.get(usize::from(stream));
+        let is_valid = stream.is_some_and(|stream| stream.merge_encoded(bytes, LOCAL, now));
+        self.activate();
+        is_valid
+    }
+
+    pub(crate) fn store(self) -> &'l ClientStore {
+        self.limiter.counters().client_store()
+    }
+}
+
+/// The lookups of decisions.
+impl ClientStore {
+    /// Returns the first result of `look` for the active runtime limits of `client`.
+    pub(crate) fn find_limit<T>(
+        &self,
+        client: ClientId,
+        now: UnixMillis,
+        look: impl Fn(&WindowLimit) -> Option<T>,
+    ) -> Option<T> {
+        let find = |it: &Override| it.limits.0.iter().filter(|_| it.is_active(now)).find_map(look);
+        self.limits.get(client, find).flatten()
+    }
+
+    /// Returns a number that changes with the runtime limits of any client.
+    pub(crate) fn limits_version(&self) -> u64 {
+        super::table::Stream::head(&self.limits)
+    }
+
+    /// Calls `visit` for every active override.
+    pub(crate) fn for_each(&self, kind: OverrideKind, now: UnixMillis, mut visit: impl FnMut(&Override)) {
+        let table = self.overrides(kind);
+        if table.families.is_unused() {
+            return;
+        }
+        table.for_each(|it| {
+            if it.is_active(now) {
+                visit(it);
+            }
+        });
+    }
+
+    pub(crate) fn window_limit(&self, client: ClientId, period: Period, now: UnixMillis) -> Option<u64> {
+        self.find_limit(client, now, |it| {
+            (it.kind() == LimitKind::Window && it.period == period).then(|| it.limit.hits())
+        })
+    }
+
+    /// Returns the start and the end of the active operator ban of `client`.
+    pub(crate) fn ban(&self, client: ClientId, now: UnixMillis) -> Option<(UnixMillis, UnixMillis)> {
+        let span = self.bans.get(client, |it| (it.since(), it.until()));
+        span.filter(|(_, until)| *until > now)
+    }
+}

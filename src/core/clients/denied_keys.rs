@@ -1,0 +1,132 @@
+//! How often this node has denied whom, for the operator: at their limit all clients count alike, and this tells the one that
+//! goes on asking from those that stop.
+
+use std::sync::{Mutex, PoisonError};
+
+use crate::decide::WindowState;
+use weir_rules::{KeyHash, Period, UnixMillis, Window};
+
+const SETS: usize = 512;
+const WAYS: usize = 4;
+
+/// The keys that were denied most, in a table of a fixed size. No count is too high; one is too low where its key had to make
+/// room, or two threads denied it at the same instant.
+#[derive(Debug)]
+pub struct DeniedKeys(Box<[Mutex<Vec<DeniedKey>>]>);
+
+/// The denials of one key in one window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeniedKey {
+    /// Who was denied.
+    pub key: KeyHash,
+    /// Place of the rule.
+    pub rule: usize,
+    /// The period whose limit was reached.
+    pub period: Period,
+    /// Its window.
+    pub window: Window,
+    /// How often, at least.
+    pub count: u64,
+}
+
+impl Default for DeniedKeys {
+    fn default() -> Self {
+        Self((0..SETS).map(|_| Mutex::default()).collect())
+    }
+}
+
+impl DeniedKeys {
+    /// Counts that the window `by` denied `key`, and returns whether that is the first time that is known. Never waits.
+    pub fn count(&self, key: KeyHash, by: &WindowState, now: UnixMillis) -> bool {
+        let Ok(mut set) = self.0[key.0 as usize % SETS].try_lock() else {
+            return false;
+        };
+        set.retain(|known| known.window.end > now);
+        let mut window = by.window;
+        if !by.is_window() {
+            // Other limits have no windows to count in.
+            window.end = Period::Minute.window_at(now).end;
+        }
+        let is_same =
+            |known: &&mut DeniedKey| (known.key, known.rule, known.window) == (key, by.rule, window);
+        if let Some(known) = set.iter_mut().find(is_same) {
+            known.count += 1;
+            return false;
+        }
+        let first = DeniedKey {
+            key,
+            rule: by.rule,
+            period: by.period,
+            window,
+            count: 1,
+        };
+        if set.len() < WAYS {
+            set.push(first);
+        } else if let Some(rarest) = set.iter_mut().min_by_key(|known| known.count) {
+            *rarest = first;
+        }
+        true
+    }
+
+    /// Those of windows that have not ended.
+    #[must_use]
+    pub fn read(&self, now: UnixMillis) -> Vec<DeniedKey> {
+        // Entries are whole whenever a thread panics.
+        let all = self
+            .0
+            .iter()
+            .flat_map(|set| set.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        all.filter(|known| known.window.end > now).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deny(denied: &DeniedKeys, key: u128, rule: usize, now: u64) -> bool {
+        let (period, now): (Period, _) = ("minute".parse().unwrap(), UnixMillis(now));
+        let by = WindowState {
+            rule,
+            period,
+            window: period.window_at(now),
+            limit: 5,
+            remaining: 0,
+            reset_seconds: 1,
+        };
+        denied.count(KeyHash(key), &by, now)
+    }
+
+    fn counts(denied: &DeniedKeys, now: u64) -> Vec<(u128, usize, u64)> {
+        let all = denied.read(UnixMillis(now));
+        all.iter().map(|one| (one.key.0, one.rule, one.count)).collect()
+    }
+
+    #[test]
+    fn rules_and_windows_are_counted_apart() {
+        let denied = DeniedKeys::default();
+        assert_eq!(
+            [0, 0, 1].map(|rule| deny(&denied, 7, rule, 0)),
+            [true, false, true]
+        );
+        assert_eq!(counts(&denied, 59_999), [(7, 0, 2), (7, 1, 1)]);
+        assert_eq!(counts(&denied, 60_000), []);
+        assert!(deny(&denied, 7, 0, 60_000));
+        assert_eq!(counts(&denied, 60_000), [(7, 0, 1)]);
+    }
+
+    #[test]
+    fn a_crowd_neither_grows_the_table_nor_hides_who_asks_most() {
+        let denied = DeniedKeys::default();
+        for other in 1..=100_000 {
+            deny(&denied, other, 0, 0);
+            if other > 50_000 && other % 100 == 0 {
+                deny(&denied, 0, 0, 0);
+            }
+        }
+        let counts = counts(&denied, 0);
+        assert_eq!(counts.len(), SETS * WAYS);
+        let (key, _, count) = counts.into_iter().max_by_key(|(.., count)| *count).unwrap();
+        assert!(key == 0 && (499..=500).contains(&count), "{key}: {count}");
+    }
+}

@@ -1,0 +1,131 @@
+//! Which client a key hash stands for, on the node that saw it: for the operator's eyes only.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+
+use weir_rules::{Identity, KeyHash};
+
+/// The readable names of the keys this node met most recently; the oldest go first.
+#[derive(Debug)]
+pub struct KeyNames {
+    table: Mutex<Table>,
+    keys_max: usize,
+    bytes_max: AtomicUsize,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    names: HashMap<KeyHash, Box<str>>,
+    oldest_first: VecDeque<KeyHash>,
+}
+
+impl KeyNames {
+    /// The default length of a name, in bytes.
+    pub const BYTES_MAX: usize = weir_rules::NAME_BYTES_MAX;
+
+    /// A table of at most `keys_max` names.
+    #[must_use]
+    pub fn new(keys_max: usize) -> Self {
+        Self {
+            table: Mutex::default(),
+            keys_max,
+            bytes_max: AtomicUsize::new(Self::BYTES_MAX),
+        }
+    }
+
+    /// Keeps at most `bytes` of each name from now on; none at all where that is 0.
+    pub fn set_bytes_max(&self, bytes: usize) {
+        if self.bytes_max.swap(bytes, Relaxed) > bytes {
+            // Longer ones may be there.
+            *self.table.lock().unwrap_or_else(PoisonError::into_inner) = Table::default();
+        }
+    }
+
+    /// Notes that `key` stands for `identity`. Never waits: while somebody reads the table, the note is
+    /// dropped. Meant to be called when a decision made a row, not on every request.
+    pub fn record(&self, key: KeyHash, identity: &Identity<'_>) {
+        let bytes_max = self.bytes_max.load(Relaxed);
+        let Ok(mut table) = self.table.try_lock() else {
+            return;
+        };
+        if self.keys_max == 0 || bytes_max == 0 || table.names.contains_key(&key) {
+            return;
+        }
+        if table.oldest_first.len() >= self.keys_max
+            && let Some(oldest) = table.oldest_first.pop_front()
+        {
+            table.names.remove(&oldest);
+        }
+        table.oldest_first.push_back(key);
+        table
+            .names
+            .insert(key, identity.printable(bytes_max).into_boxed_str());
+    }
+
+    /// The keys that [`KeyNames::name`] calls `name`: of several rules, or of clients whose names begin alike.
+    #[must_use]
+    pub fn keys(&self, name: &str) -> Vec<KeyHash> {
+        self.find(|known| known == name)
+    }
+
+    /// Returns the keys whose names `matches` accepts.
+    pub(crate) fn find(&self, matches: impl Fn(&str) -> bool) -> Vec<KeyHash> {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let named = table.names.iter().filter(|(_, known)| matches(known));
+        named.map(|(key, _)| *key).collect()
+    }
+
+    /// Returns the length to which names are truncated.
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.bytes_max.load(Relaxed)
+    }
+
+    /// The name of `key`, with control characters escaped.
+    #[must_use]
+    pub fn name(&self, key: KeyHash) -> Option<String> {
+        // A panic while the lock was held can only have lost a name.
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        table.names.get(&key).map(|name| name.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_name_makes_room_and_a_reader_stops_no_writer() {
+        let names = KeyNames::new(2);
+        for (key, path) in [(1, "/a"), (2, "/b"), (1, "/again"), (3, "/c")] {
+            names.record(KeyHash(key), &Identity::Path(path));
+        }
+        assert_eq!(names.name(KeyHash(1)), None);
+        assert_eq!(names.name(KeyHash(2)).as_deref(), Some("/b"));
+        assert_eq!([names.keys("/b"), names.keys("/a")], [vec![KeyHash(2)], vec![]]);
+        let reader = names.table.lock().unwrap();
+        names.record(KeyHash(4), &Identity::All);
+        drop(reader);
+        assert_eq!(names.name(KeyHash(4)), None);
+    }
+
+    #[test]
+    fn a_name_is_bounded_and_cannot_control_a_terminal() {
+        let names = KeyNames::new(4);
+        names.record(KeyHash(1), &Identity::Header(b"\x1b[2J\nroot\xff"));
+        assert_eq!(
+            names.name(KeyHash(1)).as_deref(),
+            Some("\\u{1b}[2J\\nroot\u{fffd}")
+        );
+        let long = "é".repeat(100);
+        names.record(KeyHash(2), &Identity::Path(&long));
+        assert_eq!(names.name(KeyHash(2)).unwrap(), "é".repeat(64));
+        names.set_bytes_max(3);
+        assert_eq!(names.name(KeyHash(2)), None);
+        names.record(KeyHash(2), &Identity::Path(&long));
+        assert_eq!(names.name(KeyHash(2)).as_deref(), Some("é"));
+        names.set_bytes_max(0);
+        names.record(KeyHash(2), &Identity::Path("/"));
+        assert_eq!(names.name(KeyHash(2)), None);
+    }
+}

@@ -1,0 +1,464 @@
+//! Replicates the records of single clients (`limit::clients`), and carries surveys (docs/internals/protocol.md).
+//!
+//! Each node sends its whole change log, including what it has merged, to three followers on a ring of the live nodes. A batch is
+//! repeated until it is acknowledged. Receivers keep no state, and idle nodes send nothing.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+
+use super::ClientStore;
+use super::table::{ReadOptions, Stream};
+use crate::bounded::replica_hash;
+use crate::decide::Limiter;
+use crate::replica::ReplicaId;
+use weir_rules::Now;
+
+/// The start of each message, with the version of the format. Messages of chitchat start differently.
+const MAGIC: &[u8; 4] = b"wcl1";
+/// The most memory that decoding a message may claim.
+const DECODED_BYTES_MAX: usize = 128 << 10;
+/// The bytes of a message besides its records.
+const OVERHEAD_BYTES: usize = 48;
+/// The most unacknowledged batches of one stream to one follower.
+const WINDOW: usize = 16;
+/// The most reads of one log in one poll.
+const READS_MAX: usize = 4 * WINDOW;
+/// The least time before a message is repeated: above the round-trip time between regions.
+const RESEND_AFTER: Duration = Duration::from_millis(400);
+/// The most. It is below [`STALL`], so that one lost window does not end a catch-up.
+const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
+/// Fewer new names than [`WINDOW`] wait this long for more, to fill a datagram.
+const COALESCE: Duration = Duration::from_millis(50);
+/// A joining node stops waiting for records after this time without any.
+const STALL: Duration = Duration::from_secs(5);
+/// Time between the sweeps of two shards.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Encode, Decode)]
+struct Message {
+    from: u64,
+    /// Another incarnation at the same address must not acknowledge it.
+    to: u64,
+    body: Body,
+}
+
+#[derive(Encode, Decode)]
+enum Body {
+    Batch {
+        stream: u8,
+        after: u64,
+        records: Vec<u8>,
+    },
+    Ack {
+        stream: u8,
+        after: u64,
+    },
+    /// The receiver has all records that the sender had when they met.
+    Synced {
+        is_ready: bool,
+    },
+    SyncedAck,
+    Question {
+        id: u64,
+        bytes: Vec<u8>,
+    },
+    Answer {
+        id: u64,
+        bytes: Vec<u8>,
+    },
+}
+
+/// The other end of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    id: u64,
+    address: SocketAddr,
+}
+
+impl Endpoint {
+    /// Creates the endpoint of `replica`.
+    #[must_use]
+    pub fn new(replica: &ReplicaId, address: SocketAddr) -> Self {
+        Self {
+            id: replica_hash(replica),
+            address,
+        }
+    }
+
+    /// Returns whether it belongs to `replica`.
+    #[must_use]
+    pub fn is(self, replica: &ReplicaId) -> bool {
+        self.id == replica_hash(replica)
+    }
+}
+
+/// A part of a survey, which the caller handles.
+#[derive(Debug, PartialEq, Eq)]
+pub struct SurveyMessage {
+    /// The sender of a received message, or the recipient of one to send.
+    pub peer: Endpoint,
+    /// Chosen by the node that asks.
+    pub id: u64,
+    /// Otherwise it is the question.
+    pub is_answer: bool,
+    /// The encoded question or answer.
+    pub bytes: Vec<u8>,
+}
+
+/// The state of the local node that a poll depends on.
+#[derive(Clone, Copy, Debug)]
+pub struct SyncContext {
+    /// Names are sent only if this is true.
+    pub is_encrypted: bool,
+    /// The node has caught up with its cluster.
+    pub is_ready: bool,
+    /// It waits for [`ClientSync::is_acknowledged`].
+    pub is_leaving: bool,
+}
+
+/// See the module.
+pub struct ClientSync {
+    me: u64,
+    limiter: Arc<Limiter>,
+    batch_bytes_max: usize,
+    followers: Vec<Follower>,
+    /// The peers whose follower this node is.
+    sources: Vec<u64>,
+    /// The peers that have sent [`Body::Synced`].
+    synced_by: BTreeSet<u64>,
+    is_synced_by_ready_peer: bool,
+    /// When the last batch arrived, or the sources changed.
+    progress_at: Duration,
+    outbox: VecDeque<(SocketAddr, Vec<u8>)>,
+    sweep_at: Duration,
+    sweeps: usize,
+}
+
+struct Follower {
+    peer: Endpoint,
+    cursors: [Cursor; ClientStore::STREAMS],
+    /// When to send [`Body::Synced`] next; `None` once it is acknowledged.
+    notify_at: Option<Duration>,
+}
+
+/// The progress of one follower in one log.
+struct Cursor {
+    sent: u64,
+    /// The head of the log when the follower was added.
+    initial: u64,
+    /// The unacknowledged batches, by the version in front of each.
+    in_flight: BTreeMap<u64, InFlight>,
+    /// Follows the round-trip time, so that duplicates do not overload a busy follower.
+    resend_after: Duration,
+    coalesces_until: Duration,
+}
+
+struct InFlight {
+    /// The last version of the batch.
+    to: u64,
+    sent_at: Duration,
+    /// Its acknowledgment says nothing about the round-trip time (Karn's algorithm).
+    is_resent: bool,
+}
+
+/// When the records of a stream are sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    Urgent,
+    Coalesced,
+    /// A joining node passes on the names that it receives only once it is ready.
+    InitialOnly,
+}
+
+impl ClientSync {
+    /// Creates the state of the replica `me`, whose messages should not exceed `message_bytes`.
+    #[must_use]
+    pub fn new(me: &ReplicaId, limiter: Arc<Limiter>, message_bytes: usize) -> Self {
+        Self {
+            me: replica_hash(me),
+            limiter,
+            batch_bytes_max: message_bytes.saturating_sub(OVERHEAD_BYTES),
+            followers: Vec::new(),
+            sources: Vec::new(),
+            synced_by: BTreeSet::new(),
+            is_synced_by_ready_peer: false,
+            progress_at: Duration::ZERO,
+            outbox: VecDeque::new(),
+            sweep_at: Duration::ZERO,
+            sweeps: 0,
+        }
+    }
+
+    /// Returns whether `message` is for [`ClientSync::handle_message`].
+    #[must_use]
+    pub fn accepts(message: &[u8]) -> bool {
+        message.starts_with(MAGIC)
+    }
+
+    /// Sets the live peers that speak this protocol.
+    pub fn set_peers(&mut self, mut ring: Vec<Endpoint>, now: Now) {
+        // The ring without this node, starting with its successor.
+        ring.sort_unstable_by_key(|peer| peer.id.wrapping_sub(self.me));
+        let distances = [0, 1, ring.len().isqrt().max(2)];
+        let wanted: Vec<_> = distances.iter().filter_map(|at| ring.get(*at)).copied().collect();
+        let sources = distances.iter().filter_map(|at| ring.iter().rev().nth(*at));
+        let sources: Vec<_> = sources.map(|peer| peer.id).collect();
+        if sources != self.sources {
+            (self.sources, self.progress_at) = (sources, now.monotonic);
+        }
+        self.followers.retain(|follower| wanted.contains(&follower.peer));
+        for peer in wanted {
+            if self.followers.iter().all(|follower| follower.peer != peer) {
+                self.followers.push(Follower {
+                    peer,
+                    cursors: self.limiter.clients().store().streams().map(Cursor::new),
+                    notify_at: Some(Duration::ZERO),
+                });
+            }
+        }
+    }
+
+    /// Handles a message from `address`, and ignores a malformed one. Returns it if it belongs to a survey.
+    pub fn handle_message(&mut self, address: SocketAddr, bytes: &[u8], now: Now) -> Option<SurveyMessage> {
+        let message = decode(bytes)?;
+        if message.to != self.me {
+            return None;
+        }
+        let peer = Endpoint {
+            id: message.from,
+            address,
+        };
+        let survey = |id, is_answer, bytes| SurveyMessage {
+            peer,
+            id,
+            is_answer,
+            bytes,
+        };
+        match message.body {
+            Body::Batch {
+                stream,
+                after,
+                records,
+            } => {
+                let clients = self.limiter.clients();
+                let streams = clients.store().streams();
+                // A batch that cannot be read would not improve by being repeated.
+                streams
+                    .get(usize::from(stream))?
+                    .merge_encoded(&records, peer.id, now.wall);
+                clients.activate();
+                self.progress_at = now.monotonic;
+                self.send(peer, Body::Ack { stream, after });
+            }
+            Body::Ack { stream, after } => {
+                let cursor = self.follower(peer)?.cursors.get_mut(usize::from(stream))?;
+                let batch = cursor.in_flight.remove(&after).filter(|batch| !batch.is_resent)?;
+                let round_trip = now.monotonic.saturating_sub(batch.sent_at);
+                cursor.resend_after = (3 * round_trip).clamp(RESEND_AFTER, RESEND_AFTER_MAX);
+            }
+            Body::Synced { is_ready } => {
+                self.is_synced_by_ready_peer |= is_ready;
+                // Only a joining node needs these, and it meets few peers.
+                if !self.is_synced_by_ready_peer && self.synced_by.len() < READS_MAX {
+                    self.synced_by.insert(peer.id);
+                }
+                self.send(peer, Body::SyncedAck);
+            }
+            Body::SyncedAck => self.follower(peer)?.notify_at = None,
+            Body::Question { id, bytes } => return Some(survey(id, false, bytes)),
+            Body::Answer { id, bytes } => return Some(survey(id, true, bytes)),
+        }
+        None
+    }
+
+    /// Queues a question or an answer. It is not repeated.
+    pub fn send_survey(&mut self, message: SurveyMessage) {
+        let (id, bytes) = (message.id, message.bytes);
+        let body = match message.is_answer {
+            true => Body::Answer { id, bytes },
+            false => Body::Question { id, bytes },
+        };
+        self.send(message.peer, body);
+    }
+
+    /// Queues the batches that are due. Call it after each change and at least every tick. Returns whether to call it again at once.
+    pub fn poll(&mut self, context: SyncContext, now: Now) -> bool {
+        let streams = self.limiter.clients().store().streams();
+        if now.monotonic >= self.sweep_at {
+            (self.sweep_at, self.sweeps) = (now.monotonic + SWEEP_INTERVAL, self.sweeps + 1);
+            self.limiter.clients().sweep(self.sweeps, now.wall);
+        }
+        let mut has_more = false;
+        for follower in &mut self.followers {
+            let peer = follower.peer;
+            let options = ReadOptions {
+                bytes_max: self.batch_bytes_max,
+                except_from: Some(peer.id),
+                has_names: context.is_encrypted,
+            };
+            let mut send = |body| self.outbox.push_back(encode(self.me, peer, body));
+            for ((index, stream), cursor) in (0_u8..).zip(streams).zip(&mut follower.cursors) {
+                let pace = match (usize::from(index), context.is_ready) {
+                    _ if context.is_leaving => Pace::Urgent,
+                    (ClientStore::PROFILES, false) => Pace::InitialOnly,
+                    (ClientStore::PROFILES, true) => Pace::Coalesced,
+                    _ => Pace::Urgent,
+                };
+                has_more |= cursor.poll(stream, options, pace, now.monotonic, |after, records| {
+                    send(Body::Batch {
+                        stream: index,
+                        after,
+                        records,
+                    });
+                });
+            }
+            if follower.notify_at.is_some_and(|at| at <= now.monotonic)
+                && follower
+                    .cursors
+                    .iter()
+                    .all(|cursor| cursor.has_delivered(cursor.initial))
+            {
+                follower.notify_at = Some(now.monotonic + RESEND_AFTER);
+                send(Body::Synced {
+                    is_ready: context.is_ready,
+                });
+            }
+        }
+        has_more
+    }
+
+    /// Returns the next message to send.
+    pub fn poll_transmit(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
+        self.outbox.pop_front()
+    }
+
+    /// Returns whether a joining node has the records of its cluster, or has waited long enough for them.
+    #[must_use]
+    pub fn is_caught_up(&self, now: Now) -> bool {
+        self.is_synced_by_ready_peer
+            || self.sources.iter().all(|source| self.synced_by.contains(source))
+            || now.monotonic >= self.progress_at + STALL
+    }
+
+    /// Returns whether the followers have acknowledged every record.
+    #[must_use]
+    pub fn is_acknowledged(&self) -> bool {
+        let streams = self.limiter.clients().store().streams();
+        let mut cursors = self
+            .followers
+            .iter()
+            .flat_map(|it| it.cursors.iter().zip(streams));
+        cursors.all(|(cursor, stream)| cursor.has_delivered(stream.head()))
+    }
+
+    fn follower(&mut self, peer: Endpoint) -> Option<&mut Follower> {
+        self.followers
+            .iter_mut()
+            .find(|follower| follower.peer.id == peer.id)
+    }
+
+    fn send(&mut self, to: Endpoint, body: Body) {
+        self.outbox.push_back(encode(self.me, to, body));
+    }
+}
+
+impl Cursor {
+    fn new(stream: &dyn Stream) -> Self {
+        Self {
+            sent: 0,
+            initial: stream.head(),
+            in_flight: BTreeMap::new(),
+            resend_after: RESEND_AFTER,
+            coalesces_until: Duration::ZERO,
+        }
+    }
+
+    fn has_delivered(&self, version: u64) -> bool {
+        self.sent >= version && self.in_flight.range(..version).next().is_none()
+    }
+
+    /// Sends overdue and new batches. Returns whether there are more, and room for them.
+    fn poll(
+        &mut self,
+        stream: &dyn Stream,
+        options: ReadOptions,
+        pace: Pace,
+        now: Duration,
+        mut send: impl FnMut(u64, Vec<u8>),
+    ) -> bool {
+        let head = match pace {
+            Pace::InitialOnly => self.initial.max(self.sent),
+            Pace::Urgent | Pace::Coalesced => stream.head(),
+        };
+        if head == self.sent && self.in_flight.is_empty() {
+            return false;
+        }
+        let mut has_timed_out = false;
+        let overdue = self
+            .in_flight
+            .iter_mut()
+            .filter(|(_, batch)| batch.sent_at + self.resend_after <= now);
+        for (after, batch) in overdue {
+            // Records only leave an interval. One that grows gets a newer version, so it is sent in any case.
+            let whole = ReadOptions {
+                bytes_max: usize::MAX,
+                ..options
+            };
+            (batch.sent_at, batch.is_resent, has_timed_out) = (now, true, true);
+            send(*after, stream.read(*after..batch.to, whole).0);
+        }
+        if has_timed_out {
+            self.resend_after = (2 * self.resend_after).min(RESEND_AFTER_MAX);
+        }
+        for _ in 0..READS_MAX {
+            let waits =
+                pace == Pace::Coalesced && head - self.sent < WINDOW as u64 && now < self.coalesces_until;
+            if self.sent == head || self.in_flight.len() >= WINDOW || waits {
+                return false;
+            }
+            let (records, to) = stream.read(self.sent..head, options);
+            let after = std::mem::replace(&mut self.sent, to);
+            if !records.is_empty() {
+                let (sent_at, is_resent) = (now, false);
+                self.in_flight.insert(
+                    after,
+                    InFlight {
+                        to,
+                        sent_at,
+                        is_resent,
+                    },
+                );
+                self.coalesces_until = now + COALESCE;
+                send(after, records);
+            }
+        }
+        true
+    }
+}
+
+fn encode(from: u64, to: Endpoint, body: Body) -> (SocketAddr, Vec<u8>) {
+    let (message, mut bytes) = (
+        Message {
+            from,
+            to: to.id,
+            body,
+        },
+        MAGIC.to_vec(),
+    );
+    bincode::encode_into_std_write(message, &mut bytes, bincode::config::standard())
+        .expect("writing to a Vec does not fail");
+    (to.address, bytes)
+}
+
+fn decode(bytes: &[u8]) -> Option<Message> {
+    let config = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
+    let (message, _) = bincode::decode_from_slice(bytes.strip_prefix(MAGIC)?, config).ok()?;
+    Some(message)
+}
+
+#[cfg(test)]
+mod captures;

@@ -1,0 +1,293 @@
+//! The limits of a rule besides its windows, as a decision reads them: bucket, concurrency, queue and ban.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use super::decision::{Charge, DenialReason, StateKind, WindowState};
+use super::rules::compiled::WindowEntry;
+use super::window_check::seconds_until;
+use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
+use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading};
+use crate::table::Counters;
+use crate::table::register::Registers;
+use crate::table::schedule::{Policy, Role, Schedule};
+use smallvec::SmallVec;
+use weir_rules::{Companion, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
+
+/// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
+const SLOT_RETRY: Duration = Duration::from_secs(1);
+/// The queue of a rule that counts only some statuses, for requests that wait for the responses to others. It takes the
+/// requests of several page loads, and ends before common client timeouts.
+const RESPONSE_QUEUE: Queue = Queue {
+    wait: Duration::from_secs(10),
+    requests_max: 1_024,
+};
+
+/// See the module.
+pub(crate) struct Gate {
+    pub(crate) pools: SmallVec<[PoolEntry; 2]>,
+    pub(crate) queue: Option<Queue>,
+    /// Most holds of the rule are refunded, so requests that only they deny wait in this queue.
+    pub(crate) response_queue: Option<Queue>,
+    pub(crate) ban: Option<BanEntry>,
+    /// The rule's family ID, if clients can have limits of their own.
+    client_limits: Option<RuleId>,
+    /// Of the pool that orders the requests that are queued for a window.
+    turn: RuleId,
+    /// Never bounded: a ban on a bounded rule is replicated by gossip.
+    mode: SyncMode,
+}
+
+/// A token bucket or a concurrency limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PoolEntry {
+    pub(crate) id: RuleId,
+    /// Unlike the `id` of a bucket, it is the same on nodes with different units.
+    pub(crate) stable_id: RuleId,
+    pub(crate) shape: Shape,
+    /// Many clients have the same key.
+    pub(crate) is_common: bool,
+    /// The cost of a request is known only with its response.
+    has_holds: bool,
+    mode: SyncMode,
+}
+
+pub(crate) struct BanEntry {
+    pub(crate) id: RuleId,
+    pub(crate) duration: Duration,
+    /// Counts the denials.
+    pub(crate) denials: WindowEntry,
+}
+
+impl Gate {
+    /// Returns the gate of `rule` in `mode`; `None` if windows alone decide its requests.
+    pub(crate) fn of(rule: &Rule, mode: SyncMode, client_limits: Option<RuleId>) -> Option<Self> {
+        let counts_statuses = rule.options.hits.selects_statuses();
+        if rule.has_only_windows() && !counts_statuses {
+            return None;
+        }
+        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIds::of_rule(rule));
+        let mut gate = Self {
+            pools: SmallVec::new(),
+            queue: None,
+            response_queue: None,
+            ban: None,
+            client_limits,
+            turn: ids.of("queue"),
+            mode,
+        };
+        for limit in &rule.windows {
+            let (hits, period) = (limit.limit.hits(), limit.period);
+            let mut add_pool = |id, shape: Shape| {
+                let is_common = weir_rules::counts_service(rule);
+                gate.pools.push(PoolEntry {
+                    id,
+                    stable_id: if shape.is_bucket() { ids.of("rate") } else { id },
+                    shape,
+                    is_common,
+                    has_holds: rule.options.hits.is_known_later(),
+                    mode,
+                });
+            };
+            match limit.kind() {
+                LimitKind::Bucket { burst } => add_pool(bucket_id(ids, period), bucket_shape(*limit, burst)),
+                LimitKind::Concurrency => add_pool(ids.of("concurrent"), Shape::slots(hits)),
+                LimitKind::Queue => {
+                    gate.queue = Some(Queue {
+                        wait: period.nominal(),
+                        requests_max: hits,
+                    });
+                }
+                LimitKind::Ban { duration } => {
+                    // The bans of a dry run must not apply once the rule is enforced.
+                    let id = ids.of(if rule.options.shadow { "shadow-ban" } else { "ban" });
+                    let mut schedule = Schedule::from(Policy { limit: hits, mode });
+                    schedule.role = Role::Companion(id);
+                    let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
+                    gate.ban = Some(BanEntry {
+                        id,
+                        duration,
+                        denials,
+                    });
+                }
+                // Windows are not part of the gate.
+                _ => {}
+            }
+        }
+        let own = gate.queue.unwrap_or(RESPONSE_QUEUE);
+        gate.response_queue = counts_statuses.then_some(Queue {
+            wait: own.wait.max(RESPONSE_QUEUE.wait),
+            requests_max: own.requests_max.max(RESPONSE_QUEUE.requests_max),
+        });
+        Some(gate)
+    }
+
+    pub(crate) fn bucket(&self) -> Option<PoolEntry> {
+        self.pools.iter().copied().find(|pool| pool.shape.is_bucket())
+    }
+
+    /// Returns its pools with the runtime limits of the client `key`.
+    pub(crate) fn pools_of<'a>(
+        &'a self,
+        counters: &'a Counters,
+        key: KeyHash,
+        now: UnixMillis,
+    ) -> impl Iterator<Item = PoolEntry> + 'a {
+        self.pools.iter().map(move |pool| PoolEntry {
+            shape: client_shape(pool.shape, self.client_limits, counters, key, now),
+            ..*pool
+        })
+    }
+
+    /// Returns the bucket among [`Gate::pools_of`].
+    pub(crate) fn bucket_of(&self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Option<PoolEntry> {
+        self.pools_of(counters, key, now)
+            .find(|pool| pool.shape.is_bucket())
+    }
+
+    /// Returns its bucket for all clients.
+    pub(crate) fn definition(&self) -> Option<Bucket> {
+        self.bucket().map(|pool| Bucket {
+            id: pool.id,
+            shape: pool.shape,
+            mode: pool.mode,
+            client_limits: self.client_limits,
+        })
+    }
+
+    /// Returns the schedules of its companion rows, which say whether those are replicated.
+    pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
+        let levels = self.pools.iter().map(|pool| (pool.id, Companion::Level));
+        let bans = self.ban.iter();
+        let bans = bans
+            .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
+        levels.chain(bans).map(|(id, kind)| {
+            let mode = self.mode;
+            let mut schedule = Schedule::from(Policy { limit: 1, mode });
+            schedule.role = Role::Companion(id);
+            (id.companion(kind), schedule)
+        })
+    }
+
+    /// Returns the single local slot that the first request in the queue for a window holds.
+    pub(crate) fn turn(&self, key: KeyHash) -> PoolRef {
+        PoolRef {
+            key: PoolKey { rule: self.turn, key },
+            shape: Shape::slots(1),
+            mode: SyncMode::Local,
+            has_holds: false,
+        }
+    }
+
+    /// Returns the ID and the parameters of each of its pools.
+    pub(crate) fn shapes(&self) -> impl Iterator<Item = (RuleId, PoolLimit)> {
+        let pools = self.pools.iter().map(|pool| {
+            let limit = PoolLimit {
+                shape: pool.shape,
+                mode: pool.mode,
+                client_limits: self.client_limits,
+            };
+            (pool.id, limit)
+        });
+        let turn = PoolLimit {
+            shape: Shape::slots(1),
+            mode: SyncMode::Local,
+            client_limits: None,
+        };
+        pools.chain(self.queue.or(self.response_queue).map(|_| (self.turn, turn)))
+    }
+
+    pub(crate) fn turn_id(&self) -> RuleId {
+        self.turn
+    }
+
+    /// Returns the ban registers of `key`, if the rule bans.
+    pub(crate) fn bans<'a>(&self, counters: &'a Counters, key: KeyHash) -> Option<Registers<'a>> {
+        Some(Registers {
+            counters,
+            rule: self.ban.as_ref()?.id,
+            key,
+            mode: self.mode,
+        })
+    }
+
+    /// Returns the state that denies `charge`, if its key is banned.
+    pub(crate) fn banned(
+        &self,
+        counters: &Counters,
+        charge: &Charge,
+        now: UnixMillis,
+    ) -> Option<WindowState> {
+        let until = self.bans(counters, charge.key)?.banned_until(now)?;
+        Some(ban_state(charge.rule, self.ban.as_ref()?.duration, until, now))
+    }
+}
+
+impl PoolEntry {
+    pub(crate) fn of(self, key: KeyHash) -> PoolRef {
+        PoolRef {
+            key: PoolKey { rule: self.id, key },
+            shape: self.shape,
+            mode: self.mode,
+            has_holds: self.has_holds,
+        }
+    }
+
+    /// A request takes one slot, whatever its cost.
+    pub(crate) fn cost(self, charge: &Charge) -> u64 {
+        if self.shape.is_bucket() {
+            charge.hits.get().into()
+        } else {
+            1
+        }
+    }
+
+    pub(crate) fn reason(self) -> DenialReason {
+        if self.shape.is_bucket() {
+            DenialReason::Limit
+        } else {
+            DenialReason::InFlight
+        }
+    }
+
+    /// Returns the state for the response headers of a request under the rule at `rule`.
+    pub(crate) fn state(
+        self,
+        rule: usize,
+        reading: Reading,
+        is_denied: bool,
+        now: UnixMillis,
+    ) -> WindowState {
+        let (kind, period, reset) = match (self.shape.is_bucket(), is_denied) {
+            (true, true) => (StateKind::Bucket, self.shape.fill_time(), reading.fits_at),
+            (true, false) => (StateKind::Bucket, self.shape.fill_time(), reading.full_at),
+            (false, _) => (StateKind::Concurrency, SLOT_RETRY, now.plus(SLOT_RETRY)),
+        };
+        WindowState {
+            rule,
+            period: period_of(period),
+            window: kind.window(reset.max(now)),
+            limit: self.shape.capacity,
+            remaining: if is_denied { 0 } else { reading.available },
+            reset_seconds: seconds_until(reset, now),
+        }
+    }
+}
+
+/// Returns the state of a ban under the rule at `rule`.
+pub(crate) fn ban_state(rule: usize, duration: Duration, until: UnixMillis, now: UnixMillis) -> WindowState {
+    WindowState {
+        rule,
+        period: period_of(duration),
+        window: StateKind::Ban.window(until),
+        limit: 0,
+        remaining: 0,
+        reset_seconds: seconds_until(until, now),
+    }
+}
+
+fn period_of(length: Duration) -> Period {
+    let millis = NonZeroU64::new(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
+    Period::try_every(length).unwrap_or(Period::Every(millis.unwrap_or(NonZeroU64::MIN)))
+}

@@ -1,0 +1,259 @@
+//! Response headers that tell a client how its limits stand.
+//!
+//! Kong's, exactly as its `rate-limiting` plugins send them: `X-RateLimit-Limit-Minute` and
+//! `X-RateLimit-Remaining-Minute` for each window (a window of another length is named by its seconds:
+//! `X-RateLimit-Limit-10`), and `RateLimit-Limit`, `RateLimit-Remaining` and `RateLimit-Reset` of the tightest. The
+//! IETF's, if asked for: see `structured.rs`. On denial, `Retry-After` (RFC 9110, section 10.2.3).
+
+mod structured;
+
+use std::cmp::Reverse;
+
+use super::decision::{Decision, DenialReason, Outcome, WindowState};
+use super::rules::active::Rules;
+use crate::number::header_value;
+use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use weir_rules::Period;
+
+pub use weir_rules::{HeaderSettings, HeaderStyle};
+
+static LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
+static REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
+static RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
+/// Says which rule and window denied a request, and why.
+pub const X_WEIR_DENIED: HeaderName = HeaderName::from_static("x-weir-denied");
+
+/// Where header fields are put, each in the place of those of its name.
+pub trait FieldSink {
+    /// Any value.
+    fn set(&mut self, name: &HeaderName, value: &HeaderValue);
+
+    /// A number.
+    fn set_number(&mut self, name: &HeaderName, number: u64);
+
+    /// A number that is another in the next message, so that nothing is gained by remembering it.
+    fn set_count(&mut self, name: &HeaderName, count: u64) {
+        self.set_number(name, count);
+    }
+}
+
+impl FieldSink for HeaderMap {
+    fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
+        self.insert(name, value.clone());
+    }
+
+    fn set_number(&mut self, name: &HeaderName, number: u64) {
+        self.insert(name, header_value(number));
+    }
+}
+
+/// What headers need of a set of rules, worked out once.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HeaderNames {
+    windows: Vec<(Period, WindowNames)>,
+    /// By the places of the rules: their names, and their own styles.
+    rules: Vec<(String, Option<HeaderStyle>)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct WindowNames {
+    limit: HeaderName,
+    remaining: HeaderName,
+}
+
+impl HeaderNames {
+    /// Those of `rules`.
+    #[must_use]
+    pub fn new(rules: &Rules) -> Self {
+        let mut windows = Vec::new();
+        for window in rules.iter().flat_map(|(_, rule)| rule.counted_windows()) {
+            if !windows.iter().any(|(known, _)| *known == window.period) {
+                windows.push((window.period, WindowNames::new(window.period)));
+            }
+        }
+        let rules = rules.places().iter().map(|rule| {
+            let rule = rule.as_ref()?;
+            Some((rule.name.clone(), rule.options.headers))
+        });
+        Self {
+            windows,
+            rules: rules.map(Option::unwrap_or_default).collect(),
+        }
+    }
+
+    /// The names of all of Kong's headers that tell of these rules, and of others over the usual periods, which the
+    /// running cluster may be given.
+    pub fn kongs(&self) -> impl Iterator<Item = HeaderName> {
+        use Period::{Day, Hour, Minute, Month, Second, Year};
+        let usual = [Second, Minute, Hour, Day, Month, Year].into_iter();
+        let others = usual
+            .filter(|period| self.of(*period).is_none())
+            .map(WindowNames::new);
+        let windows = self.windows.iter().map(|(_, names)| names.clone()).chain(others);
+        let named = windows.flat_map(|names| [names.limit, names.remaining]);
+        named.chain([&LIMIT, &REMAINING, &RESET].map(Clone::clone))
+    }
+
+    fn of(&self, period: Period) -> Option<&WindowNames> {
+        self.windows
+            .iter()
+            .find(|(known, _)| *known == period)
+            .map(|(_, names)| names)
+    }
+
+    /// The style of the rule at `place`, where all others have `general`.
+    fn style(&self, place: usize, general: HeaderStyle) -> HeaderStyle {
+        self.rules
+            .get(place)
+            .and_then(|(_, style)| *style)
+            .unwrap_or(general)
+    }
+
+    /// The name of the rule at `place`.
+    pub(crate) fn rule(&self, place: usize) -> &str {
+        self.rules.get(place).map_or("", |(name, _)| name)
+    }
+}
+
+impl WindowNames {
+    fn new(period: Period) -> Self {
+        let window = match told_as(period) {
+            week if week.is_billing() => week.to_string(),
+            Period::Every(millis) if millis.get().is_multiple_of(1000) => (millis.get() / 1000).to_string(),
+            period => period.to_string(),
+        };
+        let name = |kind: &str| {
+            let text = format!("x-ratelimit-{kind}-{window}");
+            HeaderName::try_from(text).expect("a period is written in ASCII letters and digits")
+        };
+        Self {
+            limit: name("limit"),
+            remaining: name("remaining"),
+        }
+    }
+}
+
+/// Adds to `headers` what `settings` let a client know of `decision`.
+pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings, headers: &mut HeaderMap) {
+    tell(decision, names, settings, headers);
+}
+
+/// The same, where fields need not go into a map.
+pub fn tell(
+    decision: &Decision,
+    names: &HeaderNames,
+    settings: HeaderSettings,
+    headers: &mut impl FieldSink,
+) {
+    if !settings.hidden {
+        apply_styles(decision, names, settings.style, headers);
+    }
+    if let Outcome::Denied { window } = decision.outcome
+        && let Some(stopping) = decision.windows.get(window)
+        && settings.explains_denials
+    {
+        let rule = names.rule(stopping.rule);
+        headers.set(
+            &X_WEIR_DENIED,
+            &explain(rule, Some(stopping.label()), decision.reason),
+        );
+    }
+}
+
+fn apply_styles(
+    decision: &Decision,
+    names: &HeaderNames,
+    general: HeaderStyle,
+    headers: &mut impl FieldSink,
+) {
+    let style = |window: &WindowState| names.style(window.rule, general);
+    let is_kong = |window: &WindowState| matches!(style(window), HeaderStyle::Kong | HeaderStyle::Both);
+    let is_ietf = |window: &WindowState| matches!(style(window), HeaderStyle::Ietf | HeaderStyle::Both);
+    apply_kongs(decision, names, is_kong, headers);
+    if decision.windows.iter().any(is_ietf) {
+        let told = decision.windows.iter().filter(|window| is_ietf(window));
+        structured::apply(told, names, headers);
+    }
+    if let Outcome::Denied { window } = decision.outcome
+        && let Some(stopping) = decision.windows.get(window)
+        && style(stopping) != HeaderStyle::None
+    {
+        headers.set_number(&RETRY_AFTER, stopping.reset_seconds);
+    }
+}
+
+/// Why a request was denied, as an Item of RFC 9651: `"per-client";window="minute";reason="limit"`.
+#[must_use]
+pub fn explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
+    explain(rule, window.map(|period| period.to_string()), reason)
+}
+
+fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderValue {
+    let window = window.map_or(String::new(), |label| format!(";window=\"{label}\""));
+    let text = format!(
+        "{}{window};reason=\"{}\"",
+        structured::string(rule),
+        reason.label()
+    );
+    HeaderValue::try_from(text).expect("names are written in visible ASCII")
+}
+
+/// The period whose headers tell of windows of `period`. Kong's `rate-limiting-advanced` calls 30 days a month, and 365 days
+/// a year.
+fn told_as(period: Period) -> Period {
+    const DAY_MILLIS: u64 = 86_400_000;
+    match period {
+        Period::Every(millis) if millis.get() == 30 * DAY_MILLIS => Period::Month,
+        Period::Every(millis) if millis.get() == 365 * DAY_MILLIS => Period::Year,
+        _ => period.unqualified(),
+    }
+}
+
+/// Where several rules share a period, its headers tell of the one with the least left.
+fn apply_kongs(
+    decision: &Decision,
+    names: &HeaderNames,
+    is_told: impl Fn(&WindowState) -> bool,
+    headers: &mut impl FieldSink,
+) {
+    // The tightest window: the least that remains; of several, the longest.
+    let told = decision.windows.iter().filter(|window| is_told(window));
+    let Some(tightest) = told.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
+        return;
+    };
+    // Only windows have headers of their own.
+    let is_told = |window: &WindowState| window.is_window() && is_told(window);
+    let told = decision.windows.iter().enumerate();
+    for (at, window) in told.filter(|(_, window)| is_told(window)) {
+        if is_tightest_of_period(at, window, &decision.windows, is_told) {
+            let made;
+            let names = match names.of(window.period) {
+                Some(names) => names,
+                // A window of a length that no rule had when the names were made: changed since, without a reload.
+                None => {
+                    made = WindowNames::new(window.period);
+                    &made
+                }
+            };
+            headers.set_number(&names.limit, window.limit);
+            headers.set_count(&names.remaining, window.remaining);
+        }
+    }
+    headers.set_number(&LIMIT, tightest.limit);
+    headers.set_count(&REMAINING, tightest.remaining);
+    headers.set_number(&RESET, tightest.reset_seconds);
+}
+
+fn is_tightest_of_period(
+    at: usize,
+    window: &WindowState,
+    all: &[WindowState],
+    is_told: impl Fn(&WindowState) -> bool,
+) -> bool {
+    let rank = |at: usize, w: &WindowState| (w.remaining, w.limit, at);
+    let same_period = all
+        .iter()
+        .enumerate()
+        .filter(|(_, other)| told_as(other.period) == told_as(window.period) && is_told(other));
+    same_period.map(|(other_at, other)| rank(other_at, other)).min() == Some(rank(at, window))
+}

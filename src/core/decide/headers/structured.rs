@@ -1,0 +1,148 @@
+//! `RateLimit` and `RateLimit-Policy`, the structured fields (RFC 9651) of draft-ietf-httpapi-ratelimit-headers-12.
+//!
+//! Every window is a policy of its own, named by its rule and its period: `"per-client-minute";q=5;w=60` says what it
+//! admits, `"per-client-minute";a=4;w=48` what is available of it, and for how long no more will be.
+
+use std::fmt::Write as _;
+
+use http::header::{HeaderName, HeaderValue};
+
+use super::{FieldSink, HeaderNames};
+use crate::decide::decision::WindowState;
+
+const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
+const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
+
+/// Adds both fields, which tell of `windows`.
+pub(crate) fn apply<'w>(
+    windows: impl Iterator<Item = &'w WindowState>,
+    names: &HeaderNames,
+    headers: &mut impl FieldSink,
+) {
+    let (mut available, mut policies) = (String::new(), String::new());
+    for window in windows {
+        let separator = if available.is_empty() { "" } else { ", " };
+        let name = format!("{}-{}", names.rule(window.rule), window.label());
+        let name = string(&name);
+        let length = window.period.nominal().as_millis().div_ceil(1000);
+        // Writing to a string does not fail.
+        let _ = write!(
+            available,
+            "{separator}{name};a={};w={}",
+            window.remaining, window.reset_seconds
+        );
+        let _ = if window.is_concurrency() {
+            write!(
+                policies,
+                "{separator}{name};q={};qu=\"concurrent-requests\"",
+                window.limit
+            )
+        } else {
+            write!(policies, "{separator}{name};q={};w={length}", window.limit)
+        };
+    }
+    for (name, text) in [(RATELIMIT, available), (RATELIMIT_POLICY, policies)] {
+        let value = HeaderValue::try_from(text).expect("names are written in visible ASCII");
+        headers.set(&name, &value);
+    }
+}
+
+/// `text` as a String of RFC 9651 (section 3.3.3), which holds visible ASCII and spaces.
+pub(crate) fn string(text: &str) -> String {
+    let mut string = String::with_capacity(text.len() + 2);
+    string.push('"');
+    for char in text.chars() {
+        match char {
+            '"' | '\\' => string.extend(['\\', char]),
+            ' '..='~' => string.push(char),
+            _ => string.push('?'),
+        }
+    }
+    string.push('"');
+    string
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderMap;
+
+    use crate::decide::headers;
+    use crate::decide::limiter::Limiter;
+    use crate::decide::tests::{NOW, charge};
+    use weir_rules::{HeaderSettings, HeaderStyle, Rule, Significance, SyncMode};
+
+    /// What a client gets after `requests` of a rule of this name.
+    fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {
+        let windows = windows.iter().map(|text| text.parse().unwrap());
+        let rules = vec![Rule::new(name, windows)];
+        let limiter = Limiter::new(rules, SyncMode::Gossip, Significance::default(), 64);
+        let decisions = (0..requests).map(|_| limiter.check(&[charge(0)], NOW));
+        let decision = decisions.last().unwrap();
+        let settings = HeaderSettings {
+            style: HeaderStyle::Ietf,
+            ..HeaderSettings::default()
+        };
+        let mut map = HeaderMap::new();
+        headers::apply(&decision, &limiter.header_names(), settings, &mut map);
+        assert!(!map.contains_key("ratelimit-limit") && map.contains_key("retry-after") == (requests > 5));
+        ["ratelimit", "ratelimit-policy"].map(|name| map[name].to_str().unwrap().to_owned())
+    }
+
+    #[test]
+    fn the_fields_have_the_form_of_the_drafts_examples() {
+        // Appendix A.3.1 of draft 12: `"hour";q=1000;w=3600, "day";q=5000;w=86400` and `"day";a=100;w=36000`.
+        let [available, policy] = fields("r", &["5/minute", "50/hour"], 3);
+        assert_eq!(available, r#""r-minute";a=2;w=28, "r-hour";a=47;w=2788"#);
+        assert_eq!(policy, r#""r-minute";q=5;w=60, "r-hour";q=50;w=3600"#);
+    }
+
+    /// What another implementation of RFC 9651 reads in a field: names with their parameters.
+    fn read(field: &str) -> Vec<(String, Vec<(String, i64)>)> {
+        let list: sfv::List = sfv::Parser::new(field)
+            .parse()
+            .expect("a list of structured items");
+        let member = |entry: sfv::ListEntry| {
+            let sfv::ListEntry::Item(item) = entry else {
+                panic!("an inner list")
+            };
+            let sfv::BareItem::String(name) = item.bare_item else {
+                panic!("no string")
+            };
+            let number = |value| match value {
+                sfv::BareItem::Integer(number) => i64::from(number),
+                other => panic!("{other:?} is no integer"),
+            };
+            let parameters = item.params.into_iter();
+            let parameters = parameters.map(|(key, value)| (key.as_str().to_owned(), number(value)));
+            (name.as_str().to_owned(), parameters.collect())
+        };
+        list.into_iter().map(member).collect()
+    }
+
+    #[test]
+    fn another_reader_of_structured_fields_finds_the_same_in_them() {
+        let [available, policy] = fields("a\"b\\c", &["5/minute", "50/hour"], 3);
+        let parameter = |key: &str, value| (key.to_owned(), value);
+        let expected = |name: &str, parameters: [(&str, i64); 2]| {
+            let parameters = parameters.map(|(key, value)| parameter(key, value));
+            (format!("a\"b\\c-{name}"), parameters.to_vec())
+        };
+        let windows = [
+            ("minute", [("q", 5), ("w", 60)]),
+            ("hour", [("q", 50), ("w", 3600)]),
+        ];
+        assert_eq!(
+            read(&policy),
+            windows.map(|(name, parameters)| expected(name, parameters))
+        );
+        assert_eq!(read(&available).len(), 2);
+        // The draft's own examples are of the same form.
+        assert_eq!(read(r#""hour";q=1000;w=3600, "day";q=5000;w=86400"#).len(), 2);
+    }
+
+    #[test]
+    fn no_name_of_a_rule_ends_its_string() {
+        let [_, policy] = fields("a\"b\\c\u{7f}ü", &["5/100ms"], 1);
+        assert_eq!(policy, r#""a\"b\\c??-100ms";q=5;w=1"#);
+    }
+}

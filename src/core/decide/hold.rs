@@ -1,0 +1,203 @@
+//! Holds: requests that are admitted before their cost is known.
+//!
+//! Such a request is counted like any other, but in a companion row, so leases cover it and peers see it. Its response then
+//! counts the actual cost in the limit's own row, and refunds the hold. Nodes that know no holds see only the costs.
+//! The holds on a bucket are in its pool.
+
+use std::sync::Arc;
+
+use super::decision::{Charge, WindowState};
+use super::window_check::Step;
+use crate::lease::pool::PoolRef;
+use crate::table::Counters;
+use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
+
+/// The hits that a request holds until its response is known.
+///
+/// If it is dropped unsettled after [`Reservation::let_in`], the hits count in full, so that a client saves nothing by
+/// disconnecting. Before that, dropping it refunds them.
+pub struct Reservation {
+    counters: Arc<Counters>,
+    since: UnixMillis,
+    is_let_in: bool,
+    holds: SmallVec<[Hold; 1]>,
+}
+
+struct Hold {
+    /// The place of its state in the decision.
+    at: usize,
+    rule: usize,
+    hits: Hits,
+    limit: u64,
+    mode: SyncMode,
+    place: Place,
+}
+
+enum Place {
+    /// The row of a usage report, which gets the cost and has no hold.
+    Meter(RowKey),
+    /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
+    Window {
+        row: RowKey,
+        costs: RowKey,
+        carried: u64,
+    },
+    Bucket(PoolRef),
+}
+
+/// The result of settling one hold.
+pub(crate) struct Settled {
+    /// The place of its state in the decision.
+    pub(crate) at: usize,
+    pub(crate) held: u64,
+    pub(crate) cost: u64,
+    pub(crate) limit: u64,
+    pub(crate) mode: SyncMode,
+    /// The usage of a window afterwards; zero for a bucket.
+    pub(crate) used: u64,
+    pub(crate) changed: SmallVec<[RowKey; 2]>,
+    wakes_replication: bool,
+}
+
+impl Reservation {
+    pub(crate) fn new(counters: Arc<Counters>, since: UnixMillis) -> Self {
+        Self {
+            counters,
+            since,
+            is_let_in: false,
+            holds: SmallVec::new(),
+        }
+    }
+
+    /// Adds the hits of `step`, whose `state` is at the place `at` of the decision.
+    pub(crate) fn add_window(&mut self, at: usize, step: &Step<'_>, state: &WindowState) {
+        let terms = step.terms(&self.counters, state.window, None, self.since);
+        self.holds.push(Hold {
+            at,
+            rule: step.charge.rule,
+            hits: step.charge.hits,
+            limit: state.limit,
+            mode: terms.mode,
+            place: Place::Window {
+                row: step.row_key(&self.counters, state.window),
+                costs: RowKey {
+                    rule: step.entry.id,
+                    window: state.window,
+                    key: step.client_key(&self.counters, state.window),
+                },
+                carried: step.carried(terms, &self.counters, state.window, self.since),
+            },
+        });
+    }
+
+    pub(crate) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef) {
+        self.holds.push(Hold {
+            at,
+            rule: charge.rule,
+            hits: charge.hits,
+            // A cost beyond the burst becomes debt.
+            limit: Hits::MAX.into(),
+            mode: bucket.mode,
+            place: Place::Bucket(bucket),
+        });
+    }
+
+    /// Adds the cost of `charge` to a meter `row` at settlement.
+    pub(crate) fn add_meter(&mut self, charge: &Charge, row: RowKey) {
+        self.holds.push(Hold {
+            // It has no state in the decision.
+            at: usize::MAX,
+            rule: charge.rule,
+            hits: charge.hits,
+            limit: u64::MAX,
+            mode: SyncMode::Gossip,
+            place: Place::Meter(row),
+        });
+    }
+
+    /// The request goes to its upstream.
+    pub fn let_in(&mut self) {
+        self.is_let_in = true;
+    }
+
+    /// Settles each hold at the `cost` for the place of its rule and its hits. Returns whether replication must be woken.
+    pub(crate) fn settle(
+        mut self,
+        cost: impl Fn(usize, Hits) -> u64,
+        mut report: impl FnMut(&Settled),
+    ) -> bool {
+        let mut wakes = false;
+        for hold in self.holds.drain(..) {
+            let settled = hold.settle(&self.counters, cost(hold.rule, hold.hits), self.since);
+            wakes |= settled.wakes_replication;
+            report(&settled);
+        }
+        wakes
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        for hold in self.holds.drain(..) {
+            let hits = if self.is_let_in { hold.hits.get() } else { 0 };
+            hold.settle(&self.counters, hits.into(), self.since);
+        }
+    }
+}
+
+impl Hold {
+    fn settle(&self, counters: &Counters, cost: u64, since: UnixMillis) -> Settled {
+        let (held, cost) = (u64::from(self.hits.get()), cost.min(self.limit));
+        let mut settled = Settled {
+            at: self.at,
+            held,
+            cost,
+            limit: self.limit,
+            mode: self.mode,
+            used: 0,
+            changed: SmallVec::new(),
+            wakes_replication: false,
+        };
+        match self.place {
+            Place::Meter(_) if cost == 0 => {}
+            Place::Meter(row) => {
+                counters.add(&row, cost, since);
+            }
+            Place::Bucket(bucket) => {
+                let now = Some(counters.last_told())
+                    .filter(|told| told.0 > 0)
+                    .unwrap_or(since);
+                settled.wakes_replication = bucket.settle(counters, held, cost, now);
+            }
+            Place::Window { row, costs, carried } => {
+                // Under a rule that does not count responses, the hold is already in the limit's own row.
+                let (cost, held) = if costs == row {
+                    (cost.saturating_sub(held), held.saturating_sub(cost))
+                } else {
+                    (cost, held)
+                };
+                for (changed, hits) in [(costs, cost), (row.companion(Companion::Refunds), held)] {
+                    if hits > 0
+                        && let Some(added) = counters.add(&changed, hits, since)
+                    {
+                        counters.note_hit(added.slot, row.window, since);
+                        settled.changed.push(changed);
+                    }
+                }
+                // The holds may have moved to another row meanwhile.
+                let row = if costs == row {
+                    row
+                } else {
+                    let key = counters.toggle_generation(&RowKey {
+                        key: costs.key,
+                        ..row
+                    });
+                    RowKey { key, ..row }
+                };
+                settled.used = carried + counters.net(&row, counters.counts_of(&row).total_in(self.mode));
+            }
+        }
+        settled
+    }
+}

@@ -1,0 +1,34 @@
+//! The short path for the most common request under a token bucket: one rule, no other quota, and enough tokens on this node.
+
+use super::Limiter;
+use crate::decide::decision::{Charge, Decision, Due};
+use weir_rules::UnixMillis;
+
+impl Limiter {
+    /// Admits `charge` as an [`Admission`](crate::decide::admission::Admission) would, if its only quota is a bucket and it needs no wait.
+    /// Otherwise counts nothing, and leaves the request to [`Limiter::check_with`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_tokens(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
+        let (table, counters) = (self.table.load(), &*self.counters);
+        let gate = table.gate(charge.rule)?;
+        if gate.pools.len() != 1
+            || gate.response_queue.is_some()
+            || !table.windows(charge.rule).is_empty()
+            || table.operator_ban(counters, &[*charge], now).is_some()
+            || gate.banned(counters, charge, now).is_some()
+        {
+            return None;
+        }
+        let bucket = gate.bucket_of(counters, charge.key, now)?;
+        let (reading, wakes) = bucket.of(charge.key).take(counters, bucket.cost(charge), now)?;
+        let state = bucket.state(charge.rule, reading, false, now);
+        let mut decision = Decision {
+            due: if wakes { Due::Wake } else { Due::No },
+            created: state.is_first_use(charge),
+            ..Decision::default()
+        };
+        decision.windows.push(state);
+        Some(decision)
+    }
+}

@@ -1,0 +1,292 @@
+//! Bans, buckets and concurrency limits outside of an admission: counting denials, inspection and resets.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Limiter;
+use crate::clients::OverrideKind;
+use crate::decide::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
+use crate::decide::gate::Gate;
+use crate::decide::rules::compiled::{RuleTable, WindowEntry};
+use crate::decide::window_check::{Step, seconds_until};
+use crate::lease::window::participants::Lead;
+use weir_rules::{Companion, KeyHash, RowKey, UnixMillis};
+
+/// An active ban.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Ban {
+    /// The place of the rule.
+    pub rule: usize,
+    /// The banned key.
+    pub key: KeyHash,
+    /// The end of the ban.
+    pub until: UnixMillis,
+}
+
+/// The requests of one key under one rule on this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyLoad {
+    /// The place of the rule.
+    pub rule: usize,
+    /// The key.
+    pub key: KeyHash,
+    /// Concurrency slots in use.
+    pub slots: u64,
+    /// Requests in the rule's queue.
+    pub queued: u64,
+}
+
+/// The bans that this node has issued since its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BanStats {
+    /// Bans that took effect.
+    pub issued: u64,
+    /// Attempts that found no room in the counter table.
+    pub dropped: u64,
+}
+
+impl Limiter {
+    /// Counts a denial toward the ban of the rule that caused it.
+    pub(crate) fn count_denial(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        decision: &mut Decision,
+        now: UnixMillis,
+    ) {
+        // The other reasons are not the client's fault.
+        let is_abuse = |state: &&WindowState| match decision.reason {
+            DenialReason::InFlight => state.is_concurrency(),
+            reason => reason == DenialReason::Limit,
+        };
+        let denier = decision.denier().filter(is_abuse);
+        let Some(charge) = denier.and_then(|state| charges.iter().find(|charge| charge.rule == state.rule))
+        else {
+            return;
+        };
+        let gate = table.gate(charge.rule);
+        let bans = gate.and_then(|gate| gate.ban.as_ref().zip(gate.bans(&self.counters, charge.key)));
+        // A request that waited can be denied after its key was banned.
+        let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_none())
+        else {
+            return;
+        };
+        let row = self.row_of(&ban.denials, charge, now);
+        let policy = ban.denials.schedule.at(row.window.start);
+        let denials = self.counters.counts_of(&row).total_in(policy.mode);
+        if denials < policy.limit {
+            self.counters.add(&row, 1, now);
+            decision.due = Due::Await;
+        }
+        if denials + 1 < policy.limit {
+            return;
+        }
+        if registers.ban(ban.duration, now) {
+            self.bans_issued.fetch_add(1, Relaxed);
+            (decision.due, decision.created) = (Due::Await, true);
+        } else {
+            self.bans_dropped.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Raises the `Retry-After` of a denial to the time at which all limits of `charges` have room.
+    pub(crate) fn extend_retry(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        decision: &mut Decision,
+        now: UnixMillis,
+    ) {
+        let Outcome::Denied { window } = decision.outcome else {
+            return;
+        };
+        let windows = self.peek_windows(table, charges, now);
+        let buckets = charges.iter().filter_map(|charge| {
+            let bucket = table
+                .gate(charge.rule)?
+                .bucket_of(&self.counters, charge.key, now)?;
+            Some(
+                bucket
+                    .of(charge.key)
+                    .read(&self.counters, bucket.cost(charge), now)
+                    .fits_at,
+            )
+        });
+        let bans = charges.iter().filter_map(|charge| {
+            table
+                .gate(charge.rule)?
+                .bans(&self.counters, charge.key)?
+                .banned_until(now)
+        });
+        let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
+        let longest = waits
+            .chain(windows.denier().map(|state| state.reset_seconds))
+            .max();
+        if let Some(state) = decision.windows.get_mut(window) {
+            state.reset_seconds = state.reset_seconds.max(longest.unwrap_or(0));
+        }
+    }
+
+    pub(super) fn row_of(&self, entry: &WindowEntry, charge: &Charge, now: UnixMillis) -> RowKey {
+        let lead = Lead::FREE;
+        Step { entry, charge, lead }.row_key(&self.counters, entry.period.window_at(now))
+    }
+
+    /// Adds the bans, buckets and concurrency limits of `charges` to the result of [`Limiter::peek`].
+    pub(super) fn peek_gates(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        decision: &mut Decision,
+        now: UnixMillis,
+    ) {
+        for charge in charges {
+            let gate = table.gate(charge.rule);
+            let pools = gate
+                .into_iter()
+                .flat_map(|gate| gate.pools_of(&self.counters, charge.key, now));
+            let pools = pools.map(|pool| {
+                let cost = pool.cost(charge);
+                let reading = pool.of(charge.key).read(&self.counters, cost, now);
+                let is_denied = reading.available < cost;
+                let state = pool.state(charge.rule, reading, is_denied, now);
+                (state, is_denied.then(|| pool.reason()))
+            });
+            let bans = [
+                gate.and_then(|gate| gate.banned(&self.counters, charge, now)),
+                table.operator_ban(&self.counters, &[*charge], now),
+            ];
+            let ban = bans.into_iter().flatten().max_by_key(|state| state.window.end);
+            for (state, reason) in pools.chain(ban.map(|state| (state, Some(DenialReason::DenyList)))) {
+                let is_longest = decision
+                    .denier()
+                    .is_none_or(|known| known.reset_seconds < state.reset_seconds);
+                if let Some(reason) = reason.filter(|_| is_longest) {
+                    let window = decision.windows.len();
+                    (decision.outcome, decision.reason) = (Outcome::Denied { window }, reason);
+                }
+                decision.windows.push(state);
+            }
+        }
+        decision.order_by(charges);
+    }
+
+    /// Fills the buckets of `key`, and lifts its ban.
+    pub(super) fn reset_gate(&self, gate: &Gate, key: KeyHash, now: UnixMillis) {
+        if let Some(pool) = gate.bucket_of(&self.counters, key, now) {
+            pool.of(key).reset(&self.counters, now);
+        }
+        self.lift_ban_of(gate, key, now);
+    }
+
+    /// Returns the end of the active ban of `key` under the rule at `place`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn banned_until(&self, place: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
+        let table = self.table.load();
+        table.gate(place)?.bans(&self.counters, key)?.banned_until(now)
+    }
+
+    /// Lifts the ban of `key` under the rule at `place`, and forgets its denials. Returns whether it was banned. The caller
+    /// then wakes replication.
+    pub fn lift_ban(&self, place: usize, key: KeyHash, now: UnixMillis) -> bool {
+        let table = self.table.load();
+        table
+            .gate(place)
+            .is_some_and(|gate| self.lift_ban_of(gate, key, now))
+    }
+
+    fn lift_ban_of(&self, gate: &Gate, key: KeyHash, now: UnixMillis) -> bool {
+        let bans = gate.ban.as_ref().zip(gate.bans(&self.counters, key));
+        let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_some())
+        else {
+            return false;
+        };
+        registers.lift(now);
+        let denials = ban.denials.id.resets_of(key, ban.denials.period.window_at(now));
+        // With too many resets the ban is still lifted, and the next denial in this window renews it.
+        let _ = self.counters.count_resets(&[denials], now);
+        registers.banned_until(now).is_none()
+    }
+
+    /// Returns the active bans, ordered by rule and key. Scans the counter table if there may be any.
+    #[must_use]
+    pub fn bans(&self, now: UnixMillis) -> Vec<Ban> {
+        let table = self.table.load();
+        let gates = table.gates().filter_map(|(place, gate)| {
+            Some((gate.ban.as_ref()?.id.companion(Companion::Ban), (place, gate)))
+        });
+        let gates: HashMap<_, _> = gates.collect();
+        let mut bans = Vec::new();
+        if !gates.is_empty() && self.counters.ban_classes().is_in_use(now) {
+            self.counters.for_each_live(|_, view| {
+                let RowKey { rule, window, key } = view.key;
+                if let Some(&(rule, gate)) = gates.get(&rule)
+                    && let Some(until) = gate
+                        .bans(&self.counters, key)
+                        .and_then(|bans| bans.ban_in(window, now))
+                {
+                    bans.push(Ban { rule, key, until });
+                }
+            });
+        }
+        let families = table.rules.iter().filter(|(_, rule)| rule.overrides.is_none());
+        let families = families.filter_map(|(place, _)| Some((table.client_entry(place)?.family, place)));
+        let families: HashMap<_, _> = families.collect();
+        self.clients().for_each(OverrideKind::Ban, now, |ban| {
+            let (key, until) = (ban.client.key(), ban.until());
+            bans.extend(
+                families
+                    .get(&ban.client.family())
+                    .map(|&rule| Ban { rule, key, until }),
+            );
+        });
+        bans.sort_unstable_by_key(|ban| (ban.rule, ban.key, std::cmp::Reverse(ban.until)));
+        bans.dedup_by_key(|ban| (ban.rule, ban.key));
+        bans
+    }
+
+    /// Returns totals for metrics.
+    #[must_use]
+    pub fn ban_stats(&self) -> BanStats {
+        BanStats {
+            issued: self.bans_issued.load(Relaxed),
+            dropped: self.bans_dropped.load(Relaxed),
+        }
+    }
+
+    /// Returns the keys that have recently used a bucket, a concurrency limit or a queue on this node, ordered by rule and
+    /// key. [`Limiter::peek`] has the state of each.
+    #[must_use]
+    pub fn key_loads(&self) -> Vec<KeyLoad> {
+        let table = self.table.load();
+        let mut places = HashMap::new();
+        for (place, gate) in table.gates() {
+            places.extend(gate.pools.iter().map(|pool| (pool.id, (place, false))));
+            places.insert(gate.turn_id(), (place, true));
+        }
+        let mut loads = Vec::new();
+        self.counters.pools().for_each(|pool, held, queued| {
+            if let Some(&(rule, is_turn)) = places.get(&pool.rule) {
+                loads.push(KeyLoad {
+                    rule,
+                    key: pool.key,
+                    slots: if is_turn { 0 } else { held },
+                    queued: queued as u64 + if is_turn { held } else { 0 },
+                });
+            }
+        });
+        loads.sort_unstable_by_key(|load| (load.rule, load.key));
+        loads.dedup_by(|next, kept| {
+            let is_same = (next.rule, next.key) == (kept.rule, kept.key);
+            if is_same {
+                (kept.slots, kept.queued) = (kept.slots + next.slots, kept.queued + next.queued);
+            }
+            is_same
+        });
+        loads
+    }
+}

@@ -1,0 +1,271 @@
+//! Changes of a key's usage outside of an admission: costs that are known later, refunds, and limits that a request states.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Limiter;
+use crate::decide::decision::{Charge, Decision, Due, Outcome, WindowState};
+use crate::decide::hold::Reservation;
+use crate::decide::window_check::Step;
+use crate::gossip::push::urgency::{Change, Urgency};
+use crate::lease::window::participants::Lead;
+use crate::table::storage::slot::Counts;
+use http::{HeaderMap, Method};
+use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+
+/// A change of the usage of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Adjustment {
+    /// Counts hits, also beyond the limit. Zero only reads the usage.
+    Count(u64),
+    /// Returns hits, at most the usage that this node knows of. Does nothing in bounded mode, or unless the rule counts by
+    /// descriptor or by response.
+    Refund(u64),
+}
+
+/// The usage of a key after [`Limiter::adjust`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyUsage {
+    /// The state of each window of the rule.
+    pub windows: SmallVec<[WindowState; 4]>,
+    /// The hits in each, which can exceed its limit.
+    pub used: SmallVec<[u64; 4]>,
+    /// As in [`Decision`].
+    pub due: Due,
+    /// As in [`Decision`].
+    pub created: bool,
+}
+
+impl Limiter {
+    /// Changes the usage of `key` in every window of the rule at `place`.
+    #[must_use]
+    pub fn adjust(&self, place: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
+        let (table, counters) = (self.table.load(), &*self.counters);
+        let charge = &Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        let mut usage = KeyUsage::default();
+        for entry in table.windows(place) {
+            let (lead, window) = (Lead::FREE, entry.period.window_at(now));
+            let step = Step { entry, charge, lead };
+            let (row, mode) = (
+                step.row_key(counters, window),
+                entry.schedule.at(window.start).mode,
+            );
+            let changed = match change {
+                Adjustment::Count(0) => None,
+                Adjustment::Count(hits) => {
+                    usage.created |= counters.counts_of(&row).own == 0;
+                    let added = counters.add(&row, hits, now);
+                    added.inspect(|added| step.note_hit(counters, added.slot, window, now));
+                    Some(row)
+                }
+                Adjustment::Refund(_) if mode == SyncMode::Bounded || !entry.refunds => None,
+                Adjustment::Refund(hits) => {
+                    let refunded = counters.refunded(&row);
+                    let hits = hits.min(counters.counts_of(&row).total_in(mode).saturating_sub(refunded));
+                    let refunds = row.companion(Companion::Refunds);
+                    (hits > 0 && counters.add(&refunds, hits, now).is_some()).then_some(refunds)
+                }
+            };
+            let terms = step.terms(counters, window, None, now);
+            let total = counters.counts_of(&row).total_in(mode);
+            let used = total.saturating_add(terms.limit).saturating_sub(terms.room);
+            if let Some(changed) = changed {
+                usage.due = usage.due.max(self.due_for(&changed, mode, (used, terms.limit)));
+            }
+            let remaining = terms.limit.saturating_sub(used);
+            usage
+                .windows
+                .push(step.state(window, terms.limit, remaining, now));
+            usage.used.push(used);
+        }
+        usage
+    }
+
+    /// Returns whether `hits` exceed a window of the rule at `place` on top of the counted hits of `key`. Unlike a decision,
+    /// this ignores hits that an arbiter has granted to other nodes, which may not have spent them yet.
+    #[must_use]
+    pub fn exceeds_counted(&self, place: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
+        let counters = &*self.counters;
+        let charge = &Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        self.table.load().windows(place).iter().any(|entry| {
+            let (lead, window) = (Lead::FREE, entry.period.window_at(now));
+            let step = Step { entry, charge, lead };
+            let terms = step.terms(counters, window, None, now);
+            let counts = counters.counts_of(&step.row_key(counters, window));
+            let counted = Counts { lease: 0, ..counts }.total_in(terms.mode);
+            counted.saturating_add(hits) > terms.room
+        })
+    }
+
+    /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
+    /// rules that count by descriptor, outside of bounded mode.
+    pub fn state_limit(&self, place: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
+        if limit.is_none() && !self.counters.has_stated_limits(now) {
+            return;
+        }
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        for entry in self
+            .table
+            .load()
+            .windows(place)
+            .iter()
+            .filter(|entry| entry.refunds)
+        {
+            let row = self.row_of(entry, &charge, now);
+            if entry.schedule.at(row.window.start).mode != SyncMode::Bounded {
+                self.counters.set_stated_limit(&row, limit, now);
+            }
+        }
+    }
+
+    /// Returns how soon peers must hear of `row`, the count or the refunds of a key that has `used` so much of its `limit`.
+    fn due_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> Due {
+        let counts = self.counters.counts_of(row);
+        let unsent = counts.own.saturating_sub(counts.published);
+        let replicas = self.replicas.load(Relaxed);
+        let change = if row.rule.is_companion() {
+            Change::of_refunds(unsent, used, limit, replicas)
+        } else {
+            let own = Some(counts.own);
+            Change {
+                unsent,
+                own,
+                used,
+                limit,
+                replicas,
+            }
+        };
+        let is_due = matches!(
+            change.urgency(self.significance),
+            Urgency::Due | Urgency::Batchable
+        );
+        if is_due && mode == SyncMode::Gossip {
+            Due::Await
+        } else {
+            Due::No
+        }
+    }
+
+    /// Decides as [`Limiter::check`] does, for requests whose cost is known only with the response. An admitted request
+    /// must be settled.
+    #[must_use]
+    pub fn hold(&self, charges: &[Charge], now: UnixMillis) -> (Decision, Reservation) {
+        let decision = self.check(charges, now);
+        let reservation = self.reserve_counted(charges, &decision, now);
+        (decision, reservation)
+    }
+
+    /// Turns the hits that `decision` has counted for `charges` into a hold, which [`Limiter::settle`] corrects. The hold
+    /// is empty unless the request was admitted.
+    #[must_use]
+    pub fn reserve_counted(&self, charges: &[Charge], decision: &Decision, now: UnixMillis) -> Reservation {
+        let table = self.table.load();
+        let mut reservation = Reservation::new(Arc::clone(&self.counters), now);
+        if decision.outcome != Outcome::Admitted {
+            return reservation;
+        }
+        for (at, state) in decision.windows.iter().enumerate() {
+            let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
+                continue;
+            };
+            if state.is_window() {
+                let mut entries = table.windows(charge.rule).iter();
+                if let Some(entry) = entries.find(|entry| entry.period == state.period) {
+                    let lead = Lead::FREE;
+                    reservation.add_window(at, &Step { entry, charge, lead }, state);
+                }
+            } else if state.is_bucket()
+                && let Some(gate) = table.gate(charge.rule)
+                && let Some(bucket) = gate.bucket_of(&self.counters, charge.key, now)
+            {
+                reservation.add_bucket(at, charge, bucket.of(charge.key));
+            }
+        }
+        reservation
+    }
+
+    /// Makes the hits that `decision` holds final, for a caller that sees no response.
+    #[doc(hidden)]
+    pub fn settle_in_full(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
+        let table = self.table.load();
+        let is_held = |charge: &Charge| {
+            table
+                .rules
+                .get(charge.rule)
+                .is_some_and(|rule| rule.options.hits.is_known_later())
+        };
+        let held: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_held).collect();
+        if !held.is_empty() {
+            let reservation = self.reserve_counted(&held, decision, now);
+            decision.due = decision
+                .due
+                .max(self.settle(reservation, &mut [], |_, hits| hits.get().into()));
+        }
+    }
+
+    /// Returns the hits of a request as [`Rule::hits_on_route`] does, but capped by the limits of its client if it has its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hits_of(
+        &self,
+        (rule, charge): (&Rule, &Charge),
+        route: Option<Hits>,
+        (method, headers): (&Method, &HeaderMap),
+        now: UnixMillis,
+    ) -> Hits {
+        if rule.options.hits.request_header.is_none() && rule.options.hits.by_method.is_empty() {
+            return rule.hits_on_route(route, method, headers);
+        }
+        let (table, counters, lead) = (self.table.load(), &*self.counters, Lead::FREE);
+        let windows = table.windows(charge.rule).iter().map(|entry| {
+            Step { entry, charge, lead }
+                .terms(counters, entry.period.window_at(now), None, now)
+                .limit
+        });
+        let bucket = table
+            .gate(charge.rule)
+            .and_then(|gate| gate.bucket_of(counters, charge.key, now));
+        let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
+        rule.hits_within(smallest, route, method, headers)
+    }
+
+    /// Replaces the held hits by the cost of the request, as `cost` returns it for the place of a rule and those hits, and in
+    /// a window at most the limit. Updates the `windows` of its decision, and returns what replication has to do.
+    #[must_use]
+    pub fn settle(
+        &self,
+        reservation: Reservation,
+        windows: &mut [WindowState],
+        cost: impl Fn(usize, Hits) -> u64,
+    ) -> Due {
+        let mut due = Due::No;
+        let wakes = reservation.settle(cost, |settled| {
+            if let Some(state) = windows.get_mut(settled.at) {
+                state.remaining = if state.is_window() {
+                    state.limit.saturating_sub(settled.used)
+                } else {
+                    (state.remaining + settled.held).saturating_sub(settled.cost)
+                };
+            }
+            for row in &settled.changed {
+                due = due.max(self.due_for(row, settled.mode, (settled.used, settled.limit)));
+            }
+        });
+        if wakes { due.max(Due::Wake) } else { due }
+    }
+}

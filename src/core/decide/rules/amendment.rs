@@ -1,0 +1,197 @@
+//! What operators change of rules in a running cluster, over what their configuration says.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::table::schedule::Start;
+use weir_rules::{Rule, RuleId, UnixMillis, Windows};
+
+/// What was changed of one rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Amendment {
+    /// Its windows; `None`: those that the configuration gives it.
+    pub windows: Option<Windows>,
+    /// Where bounded mode is involved, the change holds for windows that start after this instant.
+    pub from: UnixMillis,
+    /// Every live node knows of it. Until then a bounded window that starts has the lower of both limits.
+    pub is_agreed: bool,
+}
+
+/// When windows change with their rules, where bounded mode is involved.
+pub(crate) struct Starts {
+    amended: HashMap<RuleId, Start>,
+    /// For all that were not amended.
+    from: UnixMillis,
+}
+
+impl Starts {
+    /// When those of `id` do.
+    pub(crate) fn of(&self, id: RuleId) -> Start {
+        self.amended.get(&id).copied().unwrap_or(Start::at(self.from))
+    }
+}
+
+/// The rules as configured, and what was changed of them.
+pub(crate) struct Amended {
+    configured: Vec<Rule>,
+    amendments: BTreeMap<String, Amendment>,
+}
+
+impl Amended {
+    /// Rules of which nothing was changed yet.
+    pub(crate) fn new(configured: Vec<Rule>) -> Self {
+        Self {
+            configured,
+            amendments: BTreeMap::new(),
+        }
+    }
+
+    /// Takes in what the configuration says now, and returns the rules to be in force. What was changed of rules by
+    /// these names goes on to hold.
+    pub(crate) fn configure(&mut self, configured: Vec<Rule>, from: UnixMillis) -> (Vec<Rule>, Starts) {
+        self.configured = configured;
+        let rules = self.rules();
+        // What is not agreed yet is not so because of a reload.
+        let awaited = self.starts(&rules).filter(|(_, start)| !start.is_agreed);
+        let amended = awaited.map(|(id, start)| (id, Start { from, ..start })).collect();
+        (rules, Starts { amended, from })
+    }
+
+    /// Takes in all that is changed now, in place of what was changed before, and returns the rules to be in force.
+    pub(crate) fn amend(&mut self, amendments: BTreeMap<String, Amendment>) -> (Vec<Rule>, Starts) {
+        let former = self.rules();
+        self.amendments = amendments;
+        let rules = self.rules();
+        // Windows that come and those that go.
+        let amended = self.starts(&former).chain(self.starts(&rules)).collect();
+        let from = UnixMillis(0);
+        (rules, Starts { amended, from })
+    }
+
+    /// The windows that rules have been given live, by the names of the rules.
+    pub(crate) fn live_windows(&self) -> Vec<(String, Windows)> {
+        let changed = self.amendments.iter();
+        changed
+            .filter_map(|(name, change)| Some((name.clone(), change.windows.clone()?)))
+            .collect()
+    }
+
+    /// The rule `name` as it is configured.
+    pub(crate) fn configured_rule(&self, name: &str) -> Option<&Rule> {
+        self.configured.iter().find(|rule| rule.name == name)
+    }
+
+    /// The rules to be in force.
+    fn rules(&self) -> Vec<Rule> {
+        let amended = |rule: &Rule| {
+            let amendment = self.amendments.get(&rule.name);
+            let windows = amendment.and_then(|amendment| amendment.windows.clone());
+            Rule {
+                windows: windows.unwrap_or_else(|| rule.windows.clone()),
+                ..rule.clone()
+            }
+        };
+        self.configured.iter().map(amended).collect()
+    }
+
+    /// When the windows of those of `rules` change that were amended.
+    fn starts<'a>(&'a self, rules: &'a [Rule]) -> impl Iterator<Item = (RuleId, Start)> + 'a {
+        let amended = rules.iter().filter_map(|rule| {
+            let amendment = self.amendments.get(&rule.name)?;
+            let start = Start {
+                from: amendment.from,
+                is_agreed: amendment.is_agreed,
+            };
+            Some((rule, start))
+        });
+        amended.flat_map(|(rule, start)| {
+            let ids = rule.windows.iter().map(|window| rule.id(window.period));
+            ids.map(move |id| (id, start))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::decision::Charge;
+    use crate::decide::limiter::Limiter;
+    use weir_rules::{Hits, KeyHash, Significance, SyncMode};
+
+    const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
+
+    fn windows(texts: &[&str]) -> Windows {
+        texts.iter().map(|text| text.parse().unwrap()).collect()
+    }
+
+    fn limiter(mode: SyncMode) -> Limiter {
+        let rules = vec![
+            Rule::new("a", windows(&["3/minute", "5/hour"])),
+            Rule::new("b", windows(&["7/minute"])),
+        ];
+        Limiter::new(rules, mode, Significance::default(), 1024)
+    }
+
+    fn amendment(texts: Option<&[&str]>, from: u64) -> BTreeMap<String, Amendment> {
+        let amendment = Amendment {
+            windows: texts.map(windows),
+            from: UnixMillis(from),
+            is_agreed: true,
+        };
+        BTreeMap::from([
+            ("a".to_owned(), amendment),
+            (
+                "none".to_owned(),
+                Amendment {
+                    windows: None,
+                    from: NOW,
+                    is_agreed: true,
+                },
+            ),
+        ])
+    }
+
+    /// The limits that a request at `now` meets.
+    fn limits(limiter: &Limiter, now: UnixMillis) -> Vec<u64> {
+        let charges = [0, 1].map(|rule| Charge {
+            rule,
+            key: KeyHash(7),
+            hits: Hits::ONE,
+        });
+        let decision = limiter.peek(&charges, now);
+        decision.windows.iter().map(|window| window.limit).collect()
+    }
+
+    #[test]
+    fn a_change_holds_at_once_outlives_a_reload_and_can_be_taken_back() {
+        let limiter = limiter(SyncMode::Gossip);
+        limiter.amend(amendment(Some(&["9/minute"]), NOW.0 + 5_000));
+        assert_eq!(limits(&limiter, NOW), [9, 7]);
+        let reloaded = vec![
+            Rule::new("a", windows(&["4/minute"])),
+            Rule::new("b", windows(&["8/minute"])),
+        ];
+        limiter.set_rules(reloaded, NOW);
+        assert_eq!(limits(&limiter, NOW), [9, 8]);
+        assert_eq!(
+            limiter.configured_rule("a").unwrap().windows,
+            windows(&["4/minute"])
+        );
+        limiter.amend(amendment(None, NOW.0));
+        assert_eq!(limits(&limiter, NOW), [4, 8]);
+    }
+
+    #[test]
+    fn in_bounded_mode_a_change_holds_from_the_first_window_after_its_start_and_moves_no_other_rule() {
+        let limiter = limiter(SyncMode::Bounded);
+        let later = |seconds: u64| UnixMillis(NOW.0 + seconds * 1_000);
+        limiter.amend(amendment(Some(&["9/minute", "10/hour"]), NOW.0 + 61_000));
+        assert_eq!(limits(&limiter, NOW), [3, 5, 7]);
+        assert_eq!(limits(&limiter, later(60)), [3, 5, 7]);
+        assert_eq!(limits(&limiter, later(120)), [9, 5, 7]);
+        assert_eq!(limits(&limiter, later(3_600)), [9, 10, 7]);
+        // A reload that changes nothing of it leaves the plan as it is.
+        limiter.set_rules(vec![limiter.configured_rule("a").unwrap()], NOW);
+        assert_eq!(limits(&limiter, later(60)), [3, 5]);
+        assert_eq!(limits(&limiter, later(120)), [9, 5]);
+    }
+}

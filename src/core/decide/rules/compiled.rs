@@ -1,0 +1,562 @@
+//! The rules as a decision reads them: ids, limits and header names worked out beforehand.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicU64, fence};
+
+use super::active::{Rules, is_same};
+use super::amendment::Starts;
+use crate::clients;
+use crate::clients::{ClientId, ClientRules, Meter};
+use crate::decide::decision::{Charge, WindowState};
+use crate::decide::fail_policy::Failing;
+use crate::decide::gate::{Gate, ban_state};
+use crate::decide::headers::HeaderNames;
+use crate::decide::window_check::{Step, Steps};
+use crate::lease::window::participants::Lead;
+use crate::table::Counters;
+use crate::table::schedule::{Policy, Role, Schedule};
+use crate::table::sliding::Usage;
+use crate::table::storage::group::{Claim, Group};
+use arc_swap::{ArcSwapOption, Guard};
+use smallvec::SmallVec;
+use weir_rules::{
+    Algorithm, Companion, CountBy, KeyHash, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
+    Window, WindowLimit,
+};
+
+/// The rules under one cluster-wide mode. Replaced as a whole.
+pub(crate) struct RuleTable {
+    pub(crate) rules: Rules,
+    pub(crate) mode: SyncMode,
+    /// The default handling of requests that a mode cannot decide. A rule can override it.
+    pub(crate) failing: Failing,
+    /// Counts the tables: a decision that began under an older one can tell.
+    pub(crate) generation: u64,
+    pub(crate) header_names: Arc<HeaderNames>,
+    pub(crate) client_rules: Arc<ClientRules>,
+    entries: Vec<RuleEntry>,
+    has_operator_bans: bool,
+}
+
+/// The limits of one rule.
+#[derive(Default)]
+struct RuleEntry {
+    windows: SmallVec<[WindowEntry; 4]>,
+    gate: Option<Box<Gate>>,
+    /// It has one window, no gate and no operator bans.
+    is_single: bool,
+    client: Option<Box<ClientEntry>>,
+    /// A vacant place keeps that of its last rule, for the requests that were charged to it before the change.
+    meter: Option<Arc<Meter>>,
+}
+
+/// The settings of one rule or tier for its client records.
+pub(crate) struct ClientEntry {
+    pub(crate) family: RuleId,
+    pub(crate) tier: RuleId,
+    pub(crate) traits: RuleTraits,
+    pub(crate) counts_credentials: bool,
+    has_operator_bans: bool,
+}
+
+impl ClientEntry {
+    /// Returns whether every request updates the client's name and tier.
+    pub(crate) fn is_tracked(&self) -> bool {
+        self.traits.reports || self.traits.tracks_tier
+    }
+}
+
+/// One window of one rule.
+pub(crate) struct WindowEntry {
+    pub(crate) id: RuleId,
+    pub(crate) period: Period,
+    pub(crate) schedule: Schedule,
+    /// The window before still counts.
+    pub(crate) slides: bool,
+    /// Requests hold room here until their responses are known.
+    pub(crate) holds: bool,
+    /// Hits can be refunded.
+    pub(crate) refunds: bool,
+    /// The room of a key can differ from the limit: it `slides`, `refunds` or `varies`.
+    pub(crate) adjusts: bool,
+    /// The keys of its rows have different limits, by tier or by runtime change.
+    pub(crate) varies: bool,
+    /// The rule's family ID, if clients can have limits of their own.
+    pub(crate) client_limits: Option<RuleId>,
+    /// It belongs to a tier, and counts in the rows of the tier's rule.
+    is_borrowed: bool,
+    pub(crate) failing: Failing,
+    /// The group of the window in progress, so that neither calendar nor registry is asked each time.
+    current: ArcSwapOption<Group>,
+    /// The two things of it that a decision needs when the row exists.
+    recent: Recent,
+    /// The group of the window before, where that counts.
+    previous: ArcSwapOption<Group>,
+}
+
+impl RuleTable {
+    /// The first table of a limiter: all windows have the policies of `rules`.
+    pub(crate) fn new(rules: Rules, mode: SyncMode) -> Self {
+        Self::build(
+            (rules, Arc::default()),
+            mode,
+            Failing::default(),
+            0,
+            |_, policy, _| policy.into(),
+        )
+    }
+
+    /// The table that follows this one under another mode. Where bounded mode is involved, windows that start at or
+    /// before `from` keep their policies: see [`Schedule::change`].
+    pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
+        self.followed_by(
+            self.definitions(),
+            mode,
+            self.failing,
+            |former, _, policy, period| former.change(policy, from, period),
+        )
+    }
+
+    /// The table that follows this one with other rules. Where bounded mode is involved, windows that begin no later
+    /// than their start of it keep their policies, and what was planned for policies that stay, stays.
+    pub(crate) fn with_rules(
+        &self,
+        rules: Vec<Rule>,
+        starts: &Starts,
+        client_rules: Arc<ClientRules>,
+    ) -> Self {
+        let rules = (self.rules.followed_by(rules), client_rules);
+        self.followed_by(rules, self.mode, self.failing, |former, id, policy, period| {
+            former.change_unless_planned(policy, starts.of(id), period)
+        })
+    }
+
+    /// The table that follows this one where requests that a mode cannot decide are treated in another way.
+    pub(crate) fn with_failing(&self, failing: Failing) -> Self {
+        self.followed_by(self.definitions(), self.mode, failing, |former, _, _, _| {
+            former.clone()
+        })
+    }
+
+    /// The table that follows this one when a rule starts or stops using overrides for clients.
+    pub(crate) fn with_client_rules(&self, client_rules: Arc<ClientRules>) -> Self {
+        let rules = (self.rules.clone(), client_rules);
+        self.followed_by(rules, self.mode, self.failing, |former, _, _, _| former.clone())
+    }
+
+    fn definitions(&self) -> (Rules, Arc<ClientRules>) {
+        (self.rules.clone(), Arc::clone(&self.client_rules))
+    }
+
+    /// The next table. `change` says what becomes of the schedules that this one has.
+    fn followed_by(
+        &self,
+        rules: (Rules, Arc<ClientRules>),
+        mode: SyncMode,
+        failing: Failing,
+        change: impl Fn(&Schedule, RuleId, Policy, Period) -> Schedule,
+    ) -> Self {
+        let former = self.schedules();
+        let mut next = Self::build(rules, mode, failing, self.generation + 1, |id, policy, period| {
+            let former = former.get(&id);
+            former.map_or_else(|| policy.into(), |former| change(former, id, policy, period))
+        });
+        for (entry, former) in next.entries.iter_mut().zip(&self.entries) {
+            if entry.client.is_none() {
+                entry.meter.clone_from(&former.meter);
+            }
+        }
+        next
+    }
+
+    fn build(
+        (rules, client_rules): (Rules, Arc<ClientRules>),
+        mode: SyncMode,
+        failing: Failing,
+        generation: u64,
+        schedule: impl Fn(RuleId, Policy, Period) -> Schedule,
+    ) -> Self {
+        let shared = shared_windows(&rules, &client_rules);
+        let entry = |rule: &Rule, window: &WindowLimit, client_limits: Option<RuleId>| {
+            let policy = Policy {
+                limit: window.limit.hits(),
+                mode: rule.mode_in(mode),
+            };
+            let traits = client_rules.traits_of(rule);
+            let lent = traits
+                .shares_counters
+                .then(|| RuleIds::of_family(rule).of(&window.period.to_string()));
+            let lent = lent.filter(|id| shared.contains(id));
+            let id = lent.unwrap_or_else(|| rule.id(window.period));
+            let slides = rule.options.algorithm == Algorithm::Sliding;
+            let varies = client_limits.is_some() || shared.contains(&id);
+            // The previous schedule of a shared ID has the limit of the rule, not of the tier.
+            let mut schedule = match lent {
+                Some(_) => policy.into(),
+                None => schedule(id, policy, window.period),
+            };
+            schedule.reported = Some(window.period)
+                .filter(|period| traits.reports && traits.report_period.is_none_or(|it| it == *period));
+            schedule.varies = varies;
+            schedule.sliding = slides.then_some(window.period);
+            let holds = rule.options.hits.is_known_later();
+            let refunds = holds || rule.count_by == CountBy::Descriptor;
+            schedule.role = match (holds, refunds) {
+                (true, _) => Role::Settled,
+                (false, true) => Role::Refundable,
+                (false, false) => Role::Plain,
+            };
+            WindowEntry {
+                slides,
+                holds,
+                refunds,
+                adjusts: slides || refunds || varies,
+                varies,
+                client_limits,
+                is_borrowed: lent.is_some(),
+                failing: failing.with(rule.options.fails),
+                ..WindowEntry::new(id, window.period, schedule)
+            }
+        };
+        let entry_of = |rule: &Rule| {
+            let (family, traits) = (clients::family_id(rule), client_rules.traits_of(rule));
+            let client = ClientEntry {
+                family,
+                tier: clients::tier_id(rule),
+                traits,
+                counts_credentials: traits.counts_credentials
+                    || clients::looks_like_credential(&rule.count_by),
+                has_operator_bans: client_rules.with_bans.contains(&family),
+            };
+            let client_limits = client_rules.with_limits.get(&family).copied();
+            let windows = rule
+                .counted_windows()
+                .map(|window| entry(rule, window, client_limits));
+            let windows: SmallVec<[_; 4]> = windows.collect();
+            let gate = Gate::of(rule, rule.mode_in(mode), client_limits).map(Box::new);
+            RuleEntry {
+                is_single: windows.len() == 1 && gate.is_none() && !client.has_operator_bans,
+                client: Some(Box::new(client)),
+                meter: (traits.reports).then(|| {
+                    Arc::new(Meter::new(
+                        rule,
+                        &windows,
+                        client_rules.periods_of(rule).into_iter(),
+                    ))
+                }),
+                windows,
+                gate,
+            }
+        };
+        let entries: Vec<RuleEntry> = rules
+            .places()
+            .iter()
+            .map(|rule| rule.as_ref().map_or_else(RuleEntry::default, entry_of))
+            .collect();
+        let header_names = Arc::new(HeaderNames::new(&rules));
+        let mut client_entries = entries.iter().filter_map(|entry| entry.client.as_deref());
+        let has_operator_bans = client_entries.any(|client| client.has_operator_bans);
+        Self {
+            rules,
+            mode,
+            failing,
+            generation,
+            header_names,
+            client_rules,
+            entries,
+            has_operator_bans,
+        }
+    }
+
+    /// The windows of a rule; none where no rule is in force.
+    #[inline]
+    pub(crate) fn windows(&self, rule: usize) -> &[WindowEntry] {
+        self.entries.get(rule).map_or(&[], |entry| &entry.windows)
+    }
+
+    /// Returns the window of a rule that has no other limit.
+    #[inline]
+    pub(crate) fn single_window(&self, rule: usize) -> Option<&WindowEntry> {
+        self.entries
+            .get(rule)
+            .filter(|entry| entry.is_single)?
+            .windows
+            .first()
+    }
+
+    /// Returns the limits of a rule besides its windows.
+    pub(crate) fn gate(&self, rule: usize) -> Option<&Gate> {
+        self.entries.get(rule)?.gate.as_deref()
+    }
+
+    pub(crate) fn meter(&self, rule: usize) -> Option<&Meter> {
+        self.entries.get(rule)?.meter.as_deref()
+    }
+
+    pub(crate) fn client_entry(&self, rule: usize) -> Option<&ClientEntry> {
+        self.entries.get(rule)?.client.as_deref()
+    }
+
+    #[inline]
+    pub(crate) fn has_operator_bans(&self) -> bool {
+        self.has_operator_bans
+    }
+
+    /// Returns the longest ban that an operator has put on a key of `charges`.
+    #[inline]
+    pub(crate) fn operator_ban(
+        &self,
+        counters: &Counters,
+        charges: &[Charge],
+        now: UnixMillis,
+    ) -> Option<WindowState> {
+        if self.has_operator_bans() {
+            self.find_operator_ban(counters, charges, now)
+        } else {
+            None
+        }
+    }
+
+    #[cold]
+    fn find_operator_ban(
+        &self,
+        counters: &Counters,
+        charges: &[Charge],
+        now: UnixMillis,
+    ) -> Option<WindowState> {
+        let bans = charges.iter().filter_map(|charge| {
+            let entry = self
+                .client_entry(charge.rule)
+                .filter(|entry| entry.has_operator_bans)?;
+            let (since, until) = counters
+                .client_store()
+                .ban(ClientId::new(entry.family, charge.key), now)?;
+            Some(ban_state(charge.rule, until.since(since), until, now))
+        });
+        bans.max_by_key(|state| state.window.end)
+    }
+
+    pub(crate) fn gates(&self) -> impl Iterator<Item = (usize, &Gate)> {
+        (0..self.entries.len()).filter_map(|rule| Some((rule, self.gate(rule)?)))
+    }
+
+    /// Returns whether `charges`, made for the `earlier` table, name no other rules in this one.
+    pub(crate) fn keeps_places(&self, earlier: &Self, charges: &[Charge]) -> bool {
+        charges.iter().all(|charge| {
+            let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
+            rules.is_none_or(|(rule, former)| is_same(former, rule))
+        })
+    }
+
+    /// Returns one entry for each ID.
+    fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
+        let all = self.entries.iter().flat_map(|entry| &entry.windows);
+        all.filter(|entry| !entry.is_borrowed)
+    }
+
+    /// Every window that `charges` are to be counted in, in their order.
+    pub(crate) fn steps<'a>(&'a self, charges: &'a [Charge], lead: Lead) -> Steps<'a> {
+        let steps = |charge: &'a Charge| {
+            let windows = self.windows(charge.rule).iter();
+            windows.map(move |entry| Step { entry, charge, lead })
+        };
+        charges.iter().flat_map(steps).collect()
+    }
+
+    pub(crate) fn schedules(&self) -> HashMap<RuleId, Schedule> {
+        let mut schedules: HashMap<_, _> = self.gates().flat_map(|(_, gate)| gate.schedules()).collect();
+        for entry in self.all_windows() {
+            schedules.insert(entry.id, entry.schedule.clone());
+            let mut add = |kind, role| {
+                let mut schedule = entry.schedule.clone();
+                schedule.role = role;
+                // A report needs the refunds of a limit, but not its holds.
+                schedule.reported = schedule.reported.filter(|_| !entry.holds);
+                schedules.insert(entry.id.companion(kind), schedule);
+            };
+            if entry.holds {
+                add(Companion::Holds, Role::Holds(entry.id));
+            }
+            if entry.refunds {
+                add(Companion::Refunds, Role::Companion(entry.counted_id()));
+            }
+        }
+        schedules
+    }
+
+    /// Returns whether leases that were granted under the `previous` table can be too large under this one.
+    pub(crate) fn invalidates_leases(&self, previous: &Self) -> bool {
+        let (previous, latest) = (previous.schedules(), UnixMillis(u64::MAX));
+        self.all_windows().any(|entry| {
+            let (before, now) = (
+                previous.get(&entry.id).map(|schedule| schedule.at(latest)),
+                entry.schedule.at(latest),
+            );
+            before.is_some_and(|before| now.limit < before.limit || now.mode != before.mode)
+        })
+    }
+
+    /// The periods with a window that has not ended by `now`, or is to come, in bounded mode; each once.
+    pub(crate) fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
+        let bounded = self
+            .all_windows()
+            .filter(|entry| entry.schedule.is_bounded(now, entry.period));
+        let mut periods: Vec<_> = bounded.map(|entry| entry.period).collect();
+        periods.sort_unstable();
+        periods.dedup();
+        periods
+    }
+}
+
+/// Returns the IDs of the windows that a rule shares with a tier.
+fn shared_windows(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> {
+    let tiers = rules
+        .iter()
+        .filter(|(_, rule)| client_rules.traits_of(rule).shares_counters);
+    let wanted = tiers.flat_map(|(_, tier)| {
+        tier.counted_windows()
+            .map(|it| RuleIds::of_family(tier).of(&it.period.to_string()))
+    });
+    let wanted: HashSet<_> = wanted.collect();
+    let owners = rules.iter().filter(|_| !wanted.is_empty());
+    let owned = owners.flat_map(|(_, rule)| rule.counted_windows().map(|it| rule.id(it.period)));
+    owned.filter(|id| wanted.contains(id)).collect()
+}
+
+impl fmt::Debug for RuleTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RuleTable")
+            .field("generation", &self.generation)
+            .finish_non_exhaustive()
+    }
+}
+
+impl WindowEntry {
+    /// Returns a fixed window without refunds.
+    pub(crate) fn new(id: RuleId, period: Period, schedule: Schedule) -> Self {
+        Self {
+            id,
+            period,
+            schedule,
+            slides: false,
+            holds: false,
+            refunds: false,
+            adjusts: false,
+            varies: false,
+            client_limits: None,
+            is_borrowed: false,
+            failing: Failing::default(),
+            current: ArcSwapOption::empty(),
+            recent: Recent::default(),
+            previous: ArcSwapOption::empty(),
+        }
+    }
+
+    /// Returns the ID of the rows that requests count in when they are admitted.
+    pub(crate) fn counted_id(&self) -> RuleId {
+        if self.holds {
+            self.id.companion(Companion::Holds)
+        } else {
+            self.id
+        }
+    }
+
+    /// The group of the window that contains `now`; `None` at the bound of groups.
+    #[inline]
+    pub(crate) fn group_at(&self, counters: &Counters, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
+        let current = self.current.load();
+        match &*current {
+            Some(group) if group.window.contains(now) && !group.is_closed() => current,
+            _ => Guard::from_inner(self.turn(counters, now)),
+        }
+    }
+
+    #[cold]
+    fn turn(&self, counters: &Counters, now: UnixMillis) -> Option<Arc<Group>> {
+        let group = counters.group(self.counted_id(), self.period.window_at(now), Claim::Request, now);
+        self.current.store(group.clone());
+        if let Some(group) = &group {
+            self.recent.store(group.window, group.salt());
+        }
+        group
+    }
+
+    /// Returns the known count of `key` in the window before `window`.
+    pub(crate) fn previous(
+        &self,
+        counters: &Counters,
+        window: Window,
+        key: KeyHash,
+        mode: SyncMode,
+    ) -> Usage {
+        let known = self.previous.load();
+        if let Some(group) = &*known
+            && group.window.end == window.start
+            && !group.is_closed()
+        {
+            return counters.counted(group, key, mode);
+        }
+        // It may come to be only now: peers tell of the hits that they counted in it.
+        let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
+            return Usage::default();
+        };
+        let counted = counters.counted(&group, key, mode);
+        self.previous.store(Some(group));
+        counted
+    }
+
+    /// The window that contains `now` and the salt of its group, if it was looked up before.
+    #[inline]
+    pub(crate) fn window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
+        self.recent.load().filter(|(window, _)| window.contains(now))
+    }
+}
+
+/// A window and its salt, read without a shared write: a sequence lock whose readers and writers give up
+/// rather than wait. `version` is odd while the words change.
+#[derive(Default)]
+struct Recent {
+    version: AtomicU64,
+    start: AtomicU64,
+    end: AtomicU64,
+    salt_low: AtomicU64,
+    salt_high: AtomicU64,
+}
+
+impl Recent {
+    #[inline]
+    fn load(&self) -> Option<(Window, u128)> {
+        let version = self.version.load(Acquire);
+        let start = UnixMillis(self.start.load(Relaxed));
+        let end = UnixMillis(self.end.load(Relaxed));
+        let low = u128::from(self.salt_low.load(Relaxed));
+        let salt = u128::from(self.salt_high.load(Relaxed)) << 64 | low;
+        // A word of a later change brings, by the writer's Release fence, the odd version with it.
+        fence(Acquire);
+        let whole = version.is_multiple_of(2) && self.version.load(Relaxed) == version;
+        whole.then_some((Window { start, end }, salt))
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the two halves")]
+    fn store(&self, window: Window, salt: u128) {
+        let version = self.version.load(Relaxed);
+        let free = version.is_multiple_of(2);
+        if !free
+            || self
+                .version
+                .compare_exchange(version, version + 1, Acquire, Relaxed)
+                .is_err()
+        {
+            return;
+        }
+        fence(Release);
+        self.start.store(window.start.0, Relaxed);
+        self.end.store(window.end.0, Relaxed);
+        self.salt_low.store(salt as u64, Relaxed);
+        self.salt_high.store((salt >> 64) as u64, Relaxed);
+        self.version.store(version + 2, Release);
+    }
+}

@@ -1,0 +1,161 @@
+//! The demand of waiting requests for a lease, and the denial of those that the limit has no room for.
+//!
+//! A request counts its hits before it leaves its queue. Readers take the count first and skip requests that are being
+//! decided, so no request is counted twice. One that was skipped and still waits announces itself again.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+
+use super::{Room, Stay, Waiter, Waiting, WaitingRoom, waiters};
+use crate::table::RowRef;
+use crate::table::tokens::Short;
+
+/// Requests are woken from the front of a queue, one per worker thread at a time.
+const DECIDING_MAX: usize = 64;
+
+/// The hits that requests wait for in one row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Demand {
+    /// Of the requests that fit the current lease.
+    pub(crate) covered: u64,
+    /// Of the others.
+    pub(crate) uncovered: u64,
+    /// The cost of the first of the others.
+    pub(crate) next_cost: u64,
+    /// The others have different costs.
+    pub(crate) has_mixed_costs: bool,
+    /// Some request waits for other rows too, and spends nothing if one of those denies it.
+    pub(crate) is_conditional: bool,
+}
+
+/// Deducts the cost of `waiter` from the `unused` hits of a lease, and returns whether it fits.
+fn cover(unused: &mut u64, waiter: &Waiter) -> bool {
+    unused
+        .checked_sub(waiter.hits)
+        .map(|rest| *unused = rest)
+        .is_some()
+}
+
+impl WaitingRoom {
+    /// Returns whether the requests that wait only for `row` take at least `left` hits.
+    #[must_use]
+    pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
+        self.shard(row).get(&row).is_some_and(|queue| {
+            let front = queue.waiters.iter().take(DECIDING_MAX);
+            let deciding = front.filter(|waiter| waiter.is_deciding());
+            queue.certain >= left && queue.certain - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
+        })
+    }
+
+    /// Enters a request that needs leases, and may still be denied by another limit.
+    pub(crate) fn enter_tentatively(self: &Arc<Self>, short: &[Short]) -> Option<Waiting<'static>> {
+        self.place(short, Room::Shared(Arc::clone(self)), Stay::Tentatively)
+    }
+
+    /// Denies the requests for `row`, except for the first and those that fit `hits` with it.
+    pub(crate) fn keep_first(&self, row: RowRef, hits: u64) {
+        let mut ahead = 0;
+        self.deny_unless(row, |waiter| {
+            let fits = ahead == 0 || ahead + waiter.hits <= hits;
+            ahead += if fits { waiter.hits } else { 0 };
+            fits
+        });
+    }
+
+    /// Denies the requests that do not fit the `left` hits of `row` after the requests in front of them.
+    pub fn remain(&self, row: RowRef, mut left: u64) {
+        self.deny_unless(row, |waiter| {
+            let fits = waiter.hits <= left;
+            left -= if fits { waiter.certain_hits() } else { 0 };
+            fits
+        });
+    }
+
+    /// Denies the requests for `row` that do not fit, in their order.
+    fn deny_unless(&self, row: RowRef, mut fits: impl FnMut(&Waiter) -> bool) {
+        let mut shard = self.shard(row);
+        let Some(queue) = shard.get_mut(&row) else {
+            return;
+        };
+        let mut denied = Vec::new();
+        queue.waiters.retain(|waiter| {
+            let stays = waiter.is_deciding() || fits(waiter);
+            if !stays {
+                denied.push(waiter.clone());
+            }
+            stays
+        });
+        queue.certain -= denied.iter().map(Waiter::certain_hits).sum::<u64>();
+        drop(shard);
+        denied.iter().for_each(|waiter| waiter.deny(Some(row)));
+    }
+
+    /// Returns the demand for `row`, whose lease has `unused` hits.
+    pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> Demand {
+        let mut demand = Demand::default();
+        for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_deciding()) {
+            demand.is_conditional |= !waiter.is_certain;
+            if cover(&mut unused, waiter) {
+                demand.covered += waiter.hits;
+            } else {
+                if demand.uncovered == 0 {
+                    demand.next_cost = waiter.hits;
+                }
+                demand.has_mixed_costs |= waiter.hits != demand.next_cost;
+                demand.uncovered += waiter.hits;
+            }
+        }
+        demand
+    }
+
+    pub(crate) fn has_announced(&self) -> bool {
+        !self.announced.is_empty()
+    }
+
+    /// Returns the next row whose demand has changed.
+    pub(crate) fn take_announced(&self) -> Option<RowRef> {
+        let row = self.announced.pop()?;
+        if let Some(queue) = self.shard(row).get_mut(&row) {
+            queue.is_announced = false;
+        }
+        Some(row)
+    }
+}
+
+impl Waiting<'_> {
+    /// Lists its rows for [`WaitingRoom::take_announced`]. The caller then wakes replication.
+    pub(crate) fn announce(&self) {
+        for row in &self.rows {
+            if let Some(queue) = self.room.shard(*row).get_mut(row)
+                && !std::mem::replace(&mut queue.is_announced, true)
+            {
+                self.room.announced.push(*row);
+            }
+        }
+    }
+
+    /// Returns whether the `unused` hits of a lease suffice for it after the requests in front of it. This must agree with
+    /// [`WaitingRoom::demand`], or the arbiter would wait for it to spend hits that it does not take.
+    pub(crate) fn is_covered(&self, short: &Short, mut unused: u64) -> bool {
+        for waiter in waiters(&self.room.shard(short.row), short.row) {
+            if unused < short.hits {
+                break;
+            }
+            if waiter.arrival == self.arrival {
+                return true;
+            }
+            cover(&mut unused, waiter);
+        }
+        false
+    }
+
+    /// Marks the request as being decided, or as waiting again.
+    pub(crate) fn set_deciding(&self, is_deciding: bool) {
+        self.call.is_deciding.store(is_deciding, SeqCst);
+    }
+
+    /// Returns the row for which [`WaitingRoom::remain`] denied it.
+    pub(crate) fn denied_by(&self) -> Option<RowRef> {
+        self.call.lock().denied_by
+    }
+}

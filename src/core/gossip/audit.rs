@@ -1,0 +1,466 @@
+//! What the cluster admitted in windows that are over, held against their limits.
+//!
+//! A row is judged when it is forgotten: its window has ended, and the grace in which late counts still arrive is over. So
+//! the total is what all nodes admitted, as far as they told of it: what stayed far below its limit is never sent
+//! (docs/internals/adr/0005), and is nobody's excess. Pure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::table::RowView;
+use crate::table::schedule::Policy;
+use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
+
+/// Most keys that are remembered for having been over their limit, and for how long after their window.
+const WORST_MAX: usize = 32;
+const WORST_AGE_MAX: Duration = Duration::from_secs(3_600);
+
+/// What is known of windows that are over.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AuditReading {
+    /// The newest window of each rule and period that was judged, for as long as no later one could have been.
+    pub windows: Vec<WindowAudit>,
+    /// What all windows since the node started came to.
+    pub totals: Vec<ExcessTotal>,
+    /// The keys that went furthest over their limit within the last hour, worst first; each once, in its worst window.
+    pub worst: Vec<Excess>,
+}
+
+/// One window of one rule, over all keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WindowAudit {
+    /// The rule and period.
+    pub rule: RuleId,
+    /// The window.
+    pub window: Window,
+    /// How it was decided.
+    pub mode: SyncMode,
+    /// Most hits of each key.
+    pub limit: u64,
+    /// Keys with a count that nodes told each other of.
+    pub keys: u64,
+    /// Of them, those over the limit.
+    pub keys_over: u64,
+    /// Hits admitted, over all keys.
+    pub admitted: u64,
+    /// Of them, those beyond the limits: what one exact counter would have denied.
+    pub excess: u64,
+    /// The most that was admitted of one key.
+    pub most: u64,
+}
+
+/// The windows of a rule and period that were decided in one mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExcessTotal {
+    /// The rule and period.
+    pub rule: RuleId,
+    /// The mode.
+    pub mode: SyncMode,
+    /// Hits beyond the limits.
+    pub excess: u64,
+}
+
+/// A key that was over its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Excess {
+    /// The rule and period.
+    pub rule: RuleId,
+    /// Whose count it is.
+    pub key: KeyHash,
+    /// The window.
+    pub window: Window,
+    /// How it was decided.
+    pub mode: SyncMode,
+    /// Most hits.
+    pub limit: u64,
+    /// Hits admitted.
+    pub admitted: u64,
+}
+
+/// Gathers rows as they are forgotten, in the order in which their windows ended.
+#[derive(Debug, Default)]
+pub(crate) struct Audit {
+    /// Each with the time at which the next one is over.
+    judged: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
+    /// Since the node started, for the current rules.
+    totals: BTreeMap<(RuleId, SyncMode), u64>,
+    worst: Vec<Excess>,
+    is_changed: bool,
+    /// When the first of these is to be forgotten.
+    stale_at: Option<UnixMillis>,
+    reading: Arc<AuditReading>,
+}
+
+impl Audit {
+    /// Judges one row by what decided its window.
+    pub(crate) fn judge(&mut self, row: &RowView, Policy { limit, mode }: Policy) {
+        let (admitted, window) = (row.total(), row.key.window);
+        let empty = WindowAudit {
+            rule: row.key.rule,
+            window,
+            mode,
+            limit,
+            keys: 0,
+            keys_over: 0,
+            admitted: 0,
+            excess: 0,
+            most: 0,
+        };
+        let next_over = row.until.plus(window.end.since(window.start));
+        let judged = self.judged.entry(row.key.rule).or_insert((next_over, empty));
+        if judged.1.window.start < window.start {
+            *judged = (next_over, empty);
+        }
+        let excess = admitted.saturating_sub(limit);
+        let total = self.totals.entry((row.key.rule, mode)).or_default();
+        *total = total.saturating_add(excess);
+        let audit = &mut judged.1;
+        // What comes after the next window has begun to be judged counts in the sum alone.
+        if audit.window == window {
+            audit.keys += 1;
+            audit.keys_over += u64::from(excess > 0);
+            audit.admitted = audit.admitted.saturating_add(admitted);
+            audit.excess = audit.excess.saturating_add(excess);
+            audit.most = audit.most.max(admitted);
+        }
+        if excess > 0 {
+            self.note(Excess {
+                rule: row.key.rule,
+                key: row.key.key,
+                window,
+                mode,
+                limit,
+                admitted,
+            });
+        }
+        self.is_changed = true;
+    }
+
+    fn note(&mut self, excess: Excess) {
+        self.forget_old(excess.window.end);
+        let is_same = |other: &Excess| (other.rule, other.key) == (excess.rule, excess.key);
+        if let Some(place) = self.worst.iter().position(is_same) {
+            if self.worst[place].permille() > excess.permille() {
+                return;
+            }
+            self.worst.remove(place);
+        }
+        let place = self
+            .worst
+            .partition_point(|other| other.permille() >= excess.permille());
+        if place < WORST_MAX {
+            self.worst.insert(place, excess);
+            self.worst.truncate(WORST_MAX);
+        }
+    }
+
+    fn forget_old(&mut self, now: UnixMillis) {
+        self.worst.retain(|excess| excess.forgotten_at() > now);
+    }
+
+    /// Drops the totals of removed rules. Only judged rows add totals, so it does nothing without any.
+    pub(crate) fn retain_rules(&mut self, is_current: impl Fn(RuleId) -> bool) {
+        if self.is_changed {
+            self.totals.retain(|(rule, _), _| is_current(*rule));
+        }
+    }
+
+    /// Every row that ceased to matter by `ended_by` was judged: what the windows came to may be read. Of a rule that
+    /// nobody meets any more, nothing is left to be read but its totals.
+    pub(crate) fn conclude(&mut self, ended_by: UnixMillis) {
+        let is_stale = self.stale_at.is_some_and(|at| at <= ended_by);
+        if !std::mem::take(&mut self.is_changed) && !is_stale {
+            return;
+        }
+        self.forget_old(ended_by);
+        self.judged.retain(|_, (next_over, _)| *next_over > ended_by);
+        let stale = self.judged.values().map(|(next_over, _)| *next_over);
+        self.stale_at = stale.chain(self.worst.iter().map(Excess::forgotten_at)).min();
+        let mut windows: Vec<_> = self.judged.values().map(|(_, audit)| *audit).collect();
+        windows.sort_by_key(|audit| (Reverse(audit.window.end), audit.rule));
+        let totals = self.totals.iter();
+        self.reading = Arc::new(AuditReading {
+            windows,
+            totals: totals
+                .map(|(&(rule, mode), &excess)| ExcessTotal { rule, mode, excess })
+                .collect(),
+            worst: self.worst.clone(),
+        });
+    }
+
+    /// What is known of windows that are over.
+    pub(crate) fn reading(&self) -> &Arc<AuditReading> {
+        &self.reading
+    }
+}
+
+impl Excess {
+    /// How much was admitted, in thousandths of the limit.
+    fn permille(&self) -> u128 {
+        u128::from(self.admitted) * 1_000 / u128::from(self.limit.max(1))
+    }
+
+    fn forgotten_at(&self) -> UnixMillis {
+        self.window.end.plus(WORST_AGE_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::super::{Replication, ReplicationConfig};
+    use super::*;
+    use crate::decide::{Charge, Limiter};
+    use crate::replica::{Generation, ReplicaId};
+    use weir_rules::{Hits, Now, RowKey, Rule, Significance};
+
+    const LOCAL: Policy = Policy {
+        limit: 5,
+        mode: SyncMode::Local,
+    };
+    const GOSSIP: Policy = Policy {
+        limit: 5,
+        mode: SyncMode::Gossip,
+    };
+
+    fn row(key: u128, window: u64, own: u64, peers: u64) -> RowView {
+        RowView {
+            key: RowKey {
+                rule: RuleId(7),
+                window: Window {
+                    start: UnixMillis(window),
+                    end: UnixMillis(window + 10),
+                },
+                key: KeyHash(key),
+            },
+            own,
+            peers,
+            outstanding: 0,
+            published: own,
+            limit: Some(5),
+            mode: Some(SyncMode::Local),
+            replicated: true,
+            bounded: false,
+            allowance: 0,
+            until: UnixMillis(window + 10),
+        }
+    }
+
+    #[test]
+    fn a_window_is_told_of_once_all_its_rows_were_judged_and_the_next_one_replaces_it() {
+        let mut audit = Audit::default();
+        audit.judge(&row(1, 10, 5, 10), LOCAL);
+        audit.judge(&row(2, 10, 1, 1), LOCAL);
+        assert_eq!(**audit.reading(), AuditReading::default(), "not yet concluded");
+        audit.conclude(UnixMillis(20));
+        let [window] = audit.reading().windows[..] else {
+            panic!("one window")
+        };
+        let seen = (
+            window.keys,
+            window.keys_over,
+            window.admitted,
+            window.excess,
+            window.most,
+        );
+        assert_eq!(seen, (2, 1, 17, 10, 15));
+
+        audit.judge(&row(1, 20, 5, 1), GOSSIP);
+        // A straggler of the former window is in the sum, and in no window.
+        audit.judge(&row(3, 10, 5, 2), LOCAL);
+        audit.conclude(UnixMillis(30));
+        let reading = audit.reading();
+        let [window] = reading.windows[..] else {
+            panic!("one window")
+        };
+        assert_eq!(
+            (window.keys, window.excess, window.mode),
+            (1, 1, SyncMode::Gossip)
+        );
+        let totals: Vec<_> = reading.totals.iter().map(|one| (one.mode, one.excess)).collect();
+        assert_eq!(totals, [(SyncMode::Local, 12), (SyncMode::Gossip, 1)]);
+    }
+
+    #[test]
+    fn a_rule_that_nobody_meets_any_more_leaves_only_its_totals() {
+        let mut audit = Audit::default();
+        audit.judge(&row(1, 10, 9, 0), GOSSIP);
+        audit.conclude(UnixMillis(20));
+        audit.conclude(UnixMillis(29));
+        assert_eq!(audit.reading().windows.len(), 1, "the next one is not over");
+        audit.conclude(UnixMillis(30));
+        assert_eq!(
+            (audit.reading().windows.len(), audit.reading().worst.len()),
+            (0, 1)
+        );
+        audit.conclude(UnixMillis(20).plus(WORST_AGE_MAX));
+        assert_eq!(audit.reading().worst, []);
+        assert_eq!(audit.reading().totals[0].excess, 4);
+    }
+
+    #[test]
+    fn the_worst_keys_are_few_and_recent_and_each_is_named_once() {
+        let mut audit = Audit::default();
+        for key in 0..1_000 {
+            audit.judge(&row(key, 10, 6 + u64::try_from(key).unwrap() % 500, 0), LOCAL);
+        }
+        audit.conclude(UnixMillis(20));
+        let worst = &audit.reading().worst;
+        assert_eq!(
+            (worst.len(), worst[0].admitted, worst[1].admitted),
+            (WORST_MAX, 505, 505)
+        );
+        // The same one over and over hides nobody: its worst window stands for all of them.
+        for (window, admitted) in (2..100).zip([600, 700, 650].into_iter().cycle()) {
+            audit.judge(&row(1, window * 10, admitted, 0), LOCAL);
+        }
+        audit.conclude(UnixMillis(1_000));
+        let worst = &audit.reading().worst;
+        let admitted: Vec<_> = worst.iter().map(|excess| excess.admitted).collect();
+        assert_eq!(
+            (worst.len(), &admitted[..3], worst[0].key),
+            (WORST_MAX, &[700, 505, 505][..], KeyHash(1))
+        );
+        audit.judge(&row(1, 4_000_000, 6, 0), LOCAL);
+        audit.conclude(UnixMillis(4_000_010));
+        let worst = &audit.reading().worst;
+        assert_eq!(
+            (worst.len(), worst[0].admitted),
+            (1, 6),
+            "those of an hour ago are forgotten"
+        );
+    }
+
+    /// What is said of a window of `20/5s` in which this node admitted 20 hits in `mode`, and its peers as many, where
+    /// `change` is made so many seconds after its start.
+    fn judged_after(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReading {
+        let now = |seconds| Now {
+            monotonic: Duration::from_secs(seconds),
+            wall: UnixMillis(1_800_000_000_000).plus(Duration::from_secs(seconds)),
+        };
+        let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
+        let limiter = Limiter::new(vec![rule], mode, Significance::default(), 1_024);
+        let counters = Arc::clone(limiter.counters());
+        counters.audit_local();
+        let me = ReplicaId {
+            node: "a".parse().unwrap(),
+            generation: Generation(1),
+        };
+        let mut core = Replication::new(me, Arc::clone(&counters), ReplicationConfig::default(), 1);
+        let charge = Charge {
+            rule: 0,
+            key: KeyHash(7),
+            hits: Hits::try_new(20).unwrap(),
+        };
+        let _ = limiter.check(&[charge], now(0).wall);
+        let row = counters.take_changed().expect("it was counted");
+        counters.store_peers(row, 20);
+        counters.mark_all_changed();
+        let mut change = Some(change);
+        for second in 0..17 {
+            core.handle_timeout(now(second));
+            if let Some(change) = change.take_if(|_| second == seconds) {
+                change(&limiter);
+            }
+        }
+        AuditReading::clone(core.audit())
+    }
+
+    #[test]
+    fn a_window_is_held_against_what_was_in_force_while_it_lasted() {
+        use weir_rules::SyncMode::{Gossip, Local};
+        let set = |mode| move |limiter: &Limiter| limiter.set_mode(mode, UnixMillis(0));
+        let limit = |windows: &'static str| {
+            move |limiter: &Limiter| {
+                let rule = Rule::new("r", [windows.parse().unwrap()]);
+                limiter.set_rules(vec![rule], UnixMillis(0));
+            }
+        };
+        let seen = |reading: &AuditReading| {
+            let window = reading.windows[0];
+            (window.mode, window.limit, window.excess)
+        };
+        // After its end nothing of it changes, be it stricter or looser.
+        assert_eq!(seen(&judged_after(Local, 6, set(Gossip))), (Local, 20, 20));
+        assert_eq!(seen(&judged_after(Gossip, 6, set(Local))), (Gossip, 20, 20));
+        assert_eq!(seen(&judged_after(Gossip, 6, limit("5/5s"))), (Gossip, 20, 20));
+        assert_eq!(seen(&judged_after(Gossip, 6, limit("50/5s"))), (Gossip, 20, 20));
+        // While it lasts, the looser one counts.
+        assert_eq!(seen(&judged_after(Local, 2, set(Gossip))), (Local, 20, 20));
+        assert_eq!(seen(&judged_after(Gossip, 2, limit("5/5s"))), (Gossip, 20, 20));
+        assert_eq!(seen(&judged_after(Gossip, 2, limit("50/5s"))), (Gossip, 50, 0));
+        let totals = judged_after(Local, 2, set(Gossip)).totals;
+        assert_eq!((totals.len(), totals[0].mode), (1, Local));
+    }
+
+    /// Two nodes of which each admits the whole limit while they are cut apart, and how far over it the first says that the
+    /// window was when they meet again so many tenths of a second after its end.
+    fn excess_told(after: u64) -> u64 {
+        let now = |tenths| Now {
+            monotonic: Duration::from_millis(100 * tenths),
+            wall: UnixMillis(1_800_000_000_000 + 100 * tenths),
+        };
+        let ids = ["a", "b"].map(|node| ReplicaId {
+            node: node.parse().unwrap(),
+            generation: Generation(1),
+        });
+        let address = |node: usize| SocketAddr::from(([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()));
+        let limiters = [(); 2].map(|()| {
+            let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
+            Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1_024)
+        });
+        let mut cores = [0, 1].map(|node| {
+            let counters = Arc::clone(limiters[node].counters());
+            Replication::new(ids[node].clone(), counters, ReplicationConfig::default(), 1)
+        });
+        let (mut are_joined, mut told) = (false, 0);
+        for tenths in 0..500 {
+            let is_cut = (40..100 + after).contains(&tenths);
+            if are_joined == is_cut {
+                are_joined = !is_cut;
+                for (node, core) in cores.iter_mut().enumerate() {
+                    let other = (ids[1 - node].clone(), address(1 - node));
+                    core.handle_membership(
+                        if is_cut { &[] } else { std::slice::from_ref(&other) },
+                        now(tenths),
+                    );
+                }
+            }
+            for node in 0..2 {
+                if tenths == 60 {
+                    let hits = Hits::try_new(20).unwrap();
+                    let charge = Charge {
+                        rule: 0,
+                        key: KeyHash(7),
+                        hits,
+                    };
+                    let decision = limiters[node].check(&[charge], now(tenths).wall);
+                    assert_eq!(decision.outcome, crate::decide::Outcome::Admitted);
+                    cores[node].handle_local_change(now(tenths));
+                }
+                let _ = cores[node].handle_turn(true, now(tenths));
+                cores[node].handle_timeout(now(tenths));
+                while let Some(transmit) = cores[node].poll_transmit() {
+                    if !is_cut {
+                        cores[1 - node]
+                            .handle_datagram(&transmit.payload, now(tenths))
+                            .unwrap();
+                    }
+                }
+            }
+            let windows = &cores[0].audit().windows;
+            let excess = windows.iter().map(|window| window.excess).max();
+            told = told.max(excess.unwrap_or(0));
+        }
+        told
+    }
+
+    #[test]
+    fn nodes_that_were_cut_apart_know_what_a_window_came_to_when_they_meet_soon_after_it() {
+        assert_eq!([1, 15, 50].map(excess_told), [20; 3]);
+        assert_eq!(excess_told(200), 0, "nobody holds its counts any more");
+    }
+}

@@ -1,0 +1,129 @@
+//! Decodes frames of versions 4 and 5 that released nodes sent to each other. `tests/commands/frames.rs` covers versions 1 to 3.
+//!
+//! Each capture has a JSON file with its fields, named as in `docs/internals/protocol.md`. Neither file may change.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{
+    LeaseMessage, Verdict, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
+};
+use crate::lease::bucket::balance::Shape;
+use crate::replica::ReplicaId;
+use weir_rules::RowKey;
+
+/// Builds a JSON object of the named fields of a struct, and of additional entries.
+macro_rules! fields {
+    ($value:ident: $($field:ident)* $(; $key:literal: $more:expr)*) => {
+        json!({ $(stringify!($field): $value.$field,)* $($key: $more,)* })
+    };
+}
+
+/// Returns the name, bytes and fields of each capture in `folder`.
+pub(crate) fn captures(folder: &str) -> Vec<(String, Vec<u8>, Value)> {
+    let directory =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../cluster-tests/frames/{folder}"));
+    let paths = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let capture = |path: std::path::PathBuf| {
+        let fields = serde_json::from_slice(&fs::read(path.with_extension("json")).unwrap()).unwrap();
+        (path.display().to_string(), fs::read(path).unwrap(), fields)
+    };
+    paths
+        .filter(|path| path.extension() == Some("bin".as_ref()))
+        .map(capture)
+        .collect()
+}
+
+fn describe_sender(sender: &ReplicaId) -> Value {
+    json!({ "node": sender.node.as_str(), "generation": sender.generation.0 })
+}
+
+fn with_row(mut fields: Value, row: &RowKey) -> Value {
+    fields["rule"] = format!("{:016x}", row.rule.0).into();
+    fields["window_start"] = row.window.start.0.into();
+    fields["window_millis"] = (row.window.end.0 - row.window.start.0).into();
+    fields["key"] = format!("{:032x}", row.key.0).into();
+    fields
+}
+
+/// Returns the name of the message's type, and its fields.
+fn describe_message(message: LeaseMessage) -> (&'static str, Value) {
+    let shape = |shape: Shape| fields!(shape: capacity rate period_millis);
+    let verdict = |verdict| match verdict {
+        Verdict::Partial => json!({ "partial": {} }),
+        Verdict::Complete => json!({ "complete": {} }),
+        Verdict::Exhausted { most } => json!({ "exhausted": { "most": most } }),
+        Verdict::Recall { keep, preempts } => json!({ "recall": { "keep": keep, "preempts": preempts } }),
+    };
+    match message {
+        LeaseMessage::Report(report) => (
+            "report",
+            fields!(report: serial term room count lease covered wanted next_cost has_mixed_costs is_conditional is_request),
+        ),
+        LeaseMessage::Grant(grant) => (
+            "grant",
+            fields!(grant: serial term lease others; "verdict": verdict(grant.verdict)),
+        ),
+        LeaseMessage::PoolReport(report) => (
+            "pool_report",
+            fields!(report: serial term round used charged unused granted wanted next_cost nanos_to_full idle_millis
+                has_mixed_costs has_queued needs_decision is_closing; "shape": shape(report.shape)),
+        ),
+        LeaseMessage::PoolGrant(grant) => (
+            "pool_grant",
+            fields!(grant: serial term granted charged nanos_to_full others denied_before available may_keep is_closed),
+        ),
+        LeaseMessage::PoolRecall(recall) => (
+            "pool_recall",
+            fields!(recall: round; "shape": shape(recall.shape)),
+        ),
+    }
+}
+
+#[test]
+fn captured_frames_of_version_4_keep_their_fields_and_their_encoding() {
+    let mut has_heard = BTreeSet::new();
+    for (name, bytes, expected) in captures("v4") {
+        let frame = decode_confirmations(&bytes).unwrap();
+        has_heard.extend(frame.confirmations.iter().map(|entry| entry.heard.is_some()));
+        let entries = frame.confirmations.iter();
+        let entries: Vec<_> = entries
+            .map(|entry| with_row(fields!(entry: count heard), &entry.key))
+            .collect();
+        let sender = describe_sender(&frame.sender);
+        let described = json!({ "sender": sender, "sent_at": frame.sent_at.0, "confirmations": entries });
+        assert_eq!(described, expected, "{name}");
+        assert_eq!(encode_confirmations(&frame), bytes, "{name}");
+    }
+    assert_eq!(has_heard.len(), 2, "the captures include requests and answers");
+}
+
+#[test]
+fn captured_frames_of_version_5_keep_their_fields_and_their_encoding() {
+    let mut types = BTreeSet::new();
+    for (name, bytes, expected) in captures("v5") {
+        let frame = decode_leases(&bytes).unwrap();
+        let describe = |(row, message): &(RowKey, LeaseMessage)| {
+            let (name, mut fields) = describe_message(*message);
+            if let Some(refunds) = message.refunds() {
+                fields["refunds"] = fields!(refunds: pending refunded);
+            }
+            types.insert(name);
+            with_row(json!({ name: fields }), row)
+        };
+        let messages: Vec<_> = frame.messages.iter().map(describe).collect();
+        let sender = describe_sender(&frame.sender);
+        let mut described = fields!(frame: probe echo padding; "sender": sender; "sent_at": frame.sent_at.0; "messages": messages);
+        if let Some(condition) = frame.condition {
+            described["condition"] = (condition as u8).into();
+        }
+        assert_eq!(described, expected, "{name}");
+        assert_eq!(encode_leases(&frame), bytes, "{name}");
+    }
+    assert_eq!(types.len(), 5, "the captures include every type of message");
+}

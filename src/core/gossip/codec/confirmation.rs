@@ -1,0 +1,161 @@
+//! Frames of version 4: what replicas confirm of each other's counts, row by row.
+
+use bincode::{Decode, Encode};
+
+use super::wire::WireReplica;
+use super::{COUNT_MAX, FrameError, wire};
+use crate::replica::ReplicaId;
+use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
+
+/// The version of frames that carry confirmations.
+pub const FRAME_VERSION_CONFIRMATIONS: u8 = 4;
+
+/// Most bytes that a [`Confirmation`] adds to a frame: rule, window, key, and two counts.
+pub const CONFIRMATION_BYTES_MAX: usize = 8 + 2 * 9 + 16 + 9 + 1 + 9;
+
+/// What one replica says to another of its own count of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Confirmation {
+    /// The row.
+    pub key: RowKey,
+    /// Hits that the sender has counted; at most [`COUNT_MAX`].
+    pub count: u64,
+    /// What the sender has heard that the receiver counted, if it answers; otherwise it wants an answer.
+    pub heard: Option<u64>,
+}
+
+/// What a datagram of version 4 carries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfirmationFrame {
+    /// Who sends it.
+    pub sender: ReplicaId,
+    /// The sender's wall clock.
+    pub sent_at: UnixMillis,
+    /// At least one.
+    pub confirmations: Vec<Confirmation>,
+}
+
+#[derive(Encode, Decode)]
+struct Wire {
+    sender: WireReplica,
+    sent_at: u64,
+    confirmations: Vec<WireConfirmation>,
+}
+
+#[derive(Encode, Decode)]
+struct WireConfirmation {
+    rule: [u8; 8],
+    window_start: u64,
+    window_millis: u64,
+    key: [u8; 16],
+    count: u64,
+    heard: Option<u64>,
+}
+
+/// Whether `bytes` are a frame of this kind.
+#[must_use]
+pub fn has_confirmations(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&FRAME_VERSION_CONFIRMATIONS)
+}
+
+/// The bytes of `frame`.
+#[must_use]
+pub fn encode_confirmations(frame: &ConfirmationFrame) -> Vec<u8> {
+    let to_wire = |confirmation: &Confirmation| {
+        let RowKey { rule, window, key } = confirmation.key;
+        WireConfirmation {
+            rule: rule.0.to_le_bytes(),
+            window_start: window.start.0,
+            window_millis: window.end.0.saturating_sub(window.start.0),
+            key: key.0.to_le_bytes(),
+            count: confirmation.count,
+            heard: confirmation.heard,
+        }
+    };
+    let frame = Wire {
+        sender: wire::replica_to_wire(&frame.sender),
+        sent_at: frame.sent_at.0,
+        confirmations: frame.confirmations.iter().map(to_wire).collect(),
+    };
+    let mut bytes = vec![FRAME_VERSION_CONFIRMATIONS];
+    wire::write(&frame, &mut bytes);
+    bytes
+}
+
+/// Reads one frame.
+///
+/// # Errors
+/// Any input that [`encode_confirmations`] cannot have produced, and a frame without a confirmation.
+pub fn decode_confirmations(bytes: &[u8]) -> Result<ConfirmationFrame, FrameError> {
+    let (&version, rest) = bytes.split_first().ok_or(FrameError::Bounds("empty"))?;
+    if version != FRAME_VERSION_CONFIRMATIONS {
+        return Err(FrameError::Version(version));
+    }
+    let frame: Wire = wire::read(rest)?;
+    if frame.confirmations.is_empty() {
+        return Err(FrameError::Bounds("no confirmation"));
+    }
+    let from_wire = |wire: &WireConfirmation| {
+        if wire.count.max(wire.heard.unwrap_or(0)) > COUNT_MAX {
+            return Err(FrameError::Bounds("count"));
+        }
+        Ok(Confirmation {
+            key: RowKey {
+                rule: RuleId(u64::from_le_bytes(wire.rule)),
+                window: wire::window_checked(wire.window_start, wire.window_millis)?,
+                key: KeyHash(u128::from_le_bytes(wire.key)),
+            },
+            count: wire.count,
+            heard: wire.heard,
+        })
+    };
+    Ok(ConfirmationFrame {
+        sender: wire::replica_from_wire(&frame.sender)?,
+        sent_at: UnixMillis(frame.sent_at),
+        confirmations: frame
+            .confirmations
+            .iter()
+            .map(from_wire)
+            .collect::<Result<_, _>>()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::option;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::replica::Generation;
+    use weir_rules::Window;
+
+    prop_compose! {
+        fn confirmation()(
+            rule: u64, key: u128, start in 0..1_u64 << 50, length in 1..1_u64 << 33,
+            count in 0..=COUNT_MAX, heard in option::of(0..=COUNT_MAX),
+        ) -> Confirmation {
+            let window = Window { start: UnixMillis(start), end: UnixMillis(start + length) };
+            Confirmation { key: RowKey { rule: RuleId(rule), window, key: KeyHash(key) }, count, heard }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_written_is_read(confirmations in vec(confirmation(), 1..30), generation: u64, sent_at: u64) {
+            let sender = ReplicaId { node: "n1".parse().expect("a node id"), generation: Generation(generation) };
+            let frame = ConfirmationFrame { sender, sent_at: UnixMillis(sent_at), confirmations };
+            let bytes = encode_confirmations(&frame);
+            let room = super::super::frame_bytes(&frame.sender);
+            prop_assert!(bytes.len() <= room + frame.confirmations.len() * CONFIRMATION_BYTES_MAX);
+            prop_assert_eq!(decode_confirmations(&bytes).expect("it was written"), frame);
+        }
+
+        #[test]
+        fn no_bytes_break_the_reader(mut bytes in vec(any::<u8>(), 0..200)) {
+            let _ = decode_confirmations(&bytes);
+            bytes.insert(0, FRAME_VERSION_CONFIRMATIONS);
+            let _ = decode_confirmations(&bytes);
+        }
+    }
+}

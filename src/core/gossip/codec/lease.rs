@@ -1,0 +1,586 @@
+//! Frames of version 5: lease messages, and the probes that measure round-trip times.
+
+use bincode::{Decode, Encode};
+
+use super::wire::WireReplica;
+use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX, wire};
+use crate::lease::bucket::balance::Shape;
+use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, Refunds};
+use crate::replica::ReplicaId;
+use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
+
+/// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
+/// length or a condition with its layout.
+pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
+
+/// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Report {
+    /// Increases with every report of the node. The newest report wins.
+    pub(crate) serial: u64,
+    /// Increases whenever the node lowers its lease. It ignores grants for an earlier term.
+    pub(crate) term: u64,
+    /// The limit, less the weight of the previous window.
+    pub(crate) room: u64,
+    /// The hits that the node has admitted.
+    pub(crate) count: u64,
+    /// Its lease.
+    pub(crate) lease: u64,
+    /// `count` plus the waiting requests that fit the lease.
+    pub(crate) covered: u64,
+    /// `count` plus all waiting requests.
+    pub(crate) wanted: u64,
+    /// The cost of the first request that does not fit.
+    pub(crate) next_cost: u64,
+    /// The requests that do not fit have different costs.
+    pub(crate) has_mixed_costs: bool,
+    /// Another limit may still deny some of the waiting requests.
+    pub(crate) is_conditional: bool,
+    /// The node wants an answer: for `wanted`, or to renew its lease in advance.
+    pub(crate) is_request: bool,
+}
+
+/// The answer of an arbiter, or its request for unused hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct LeaseGrant {
+    /// Of the newest report that the arbiter has; zero if it has none.
+    pub(crate) serial: u64,
+    /// Of that report.
+    pub(crate) term: u64,
+    /// The lease in that term.
+    pub(crate) lease: u64,
+    /// The hits that other nodes have admitted or are certain to admit.
+    pub(crate) others: u64,
+    pub(crate) verdict: Verdict,
+}
+
+/// The state of a request for a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) enum Verdict {
+    /// It is served in part, and the arbiter is recalling other leases for the rest.
+    Partial,
+    /// It is served.
+    Complete,
+    /// The limit is reached: the count of the node cannot pass `most`.
+    Exhausted { most: u64 },
+    /// The node must give back all but `keep` unused hits, and report. If it `preempts`, the hits of waiting requests
+    /// count as unused.
+    Recall { keep: u64, preempts: bool },
+}
+
+/// One message about a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) enum LeaseMessage {
+    Report(Report),
+    Grant(LeaseGrant),
+    PoolReport(PoolReport),
+    PoolGrant(PoolGrant),
+    PoolRecall(PoolRecall),
+}
+
+impl LeaseMessage {
+    /// Returns the refunds of a report that has any.
+    pub(super) fn refunds(&self) -> Option<Refunds> {
+        match self {
+            Self::PoolReport(report) if report.refunds != Refunds::default() => Some(report.refunds),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_request(&self) -> bool {
+        matches!(
+            self,
+            Self::Report(Report { is_request: true, .. }) | Self::PoolReport(_)
+        )
+    }
+
+    pub(crate) fn is_recall(&self) -> bool {
+        matches!(
+            self,
+            Self::Grant(LeaseGrant {
+                verdict: Verdict::Recall { .. },
+                ..
+            }) | Self::PoolRecall(_)
+        )
+    }
+}
+
+/// The sender's ability to serve leases, stated in the first byte of the padding. Version 0.3.0 neither sets nor reads it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Condition {
+    #[default]
+    Ready = 1,
+    /// It has recently stalled or lagged, so other nodes arbitrate.
+    Recovering = 2,
+    /// It also reads its datagrams late. It keeps using its leases, and requests should not wait for it.
+    Lagging = 3,
+}
+
+/// The rule by which the sender's members imply the arbiters, stated in the second byte of the padding. Zero, or no byte, is the
+/// default: one group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Layout(u8);
+
+impl Layout {
+    const LEGACY: u8 = 0x80;
+
+    /// The bound on members keeps `groups` below the 128 that it can state. A legacy layout is greater than all others.
+    pub(crate) fn new(groups: usize, is_legacy: bool) -> Self {
+        let further = u8::try_from(groups.saturating_sub(1)).unwrap_or(u8::MAX);
+        Self(further.min(!Self::LEGACY) | if is_legacy { Self::LEGACY } else { 0 })
+    }
+
+    pub(crate) fn groups(self) -> usize {
+        usize::from(self.0 & !Self::LEGACY) + 1
+    }
+
+    /// Returns whether arbiters are chosen as in version 0.3.0.
+    pub(crate) fn is_legacy(self) -> bool {
+        self.0 & Self::LEGACY != 0
+    }
+}
+
+/// The contents of a datagram of version 5.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LeaseFrame {
+    pub(crate) sender: ReplicaId,
+    pub(crate) sent_at: UnixMillis,
+    /// A timestamp that the receiver must echo at once.
+    pub(crate) probe: Option<u64>,
+    /// The timestamp of a probe of the receiver.
+    pub(crate) echo: Option<u64>,
+    pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
+    pub(crate) condition: Option<Condition>,
+    /// Only with a condition.
+    pub(crate) layout: Layout,
+    /// Bytes that test whether the path carries large datagrams.
+    pub(crate) padding: usize,
+}
+
+#[derive(Encode, Decode)]
+struct Wire {
+    sender: WireReplica,
+    sent_at: u64,
+    probe: Option<u64>,
+    echo: Option<u64>,
+    messages: Vec<WireMessage>,
+    padding: Vec<u8>,
+}
+
+#[derive(Encode, Decode)]
+struct WireMessage {
+    rule: [u8; 8],
+    window_start: u64,
+    window_millis: u64,
+    key: [u8; 16],
+    message: LeaseMessage,
+}
+
+/// The index of a message, and the fields of its [`Refunds`]. The padding has a list of them after the condition and the layout.
+type WireRefunds = (u64, u64, u64);
+
+/// The most that one entry adds to a frame, including the growth of the lengths of the list and the padding.
+const REFUNDS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
+
+impl WireMessage {
+    fn new(row: &RowKey, message: LeaseMessage) -> Self {
+        Self {
+            rule: row.rule.0.to_le_bytes(),
+            window_start: row.window.start.0,
+            window_millis: row.window.end.0.saturating_sub(row.window.start.0),
+            key: row.key.0.to_le_bytes(),
+            message,
+        }
+    }
+
+    fn checked(&self) -> Result<(RowKey, LeaseMessage), FrameError> {
+        let is_valid = match self.message {
+            LeaseMessage::Report(report) => {
+                let is_ordered =
+                    report.count <= report.covered && report.covered <= report.lease.min(report.wanted);
+                is_ordered
+                    && report
+                        .room
+                        .max(report.lease)
+                        .max(report.wanted)
+                        .max(report.next_cost)
+                        <= COUNT_MAX
+            }
+            LeaseMessage::Grant(grant) => {
+                let amount = match grant.verdict {
+                    Verdict::Partial | Verdict::Complete => 0,
+                    Verdict::Exhausted { most: amount } | Verdict::Recall { keep: amount, .. } => amount,
+                };
+                grant.lease.max(grant.others).max(amount) <= COUNT_MAX
+            }
+            LeaseMessage::PoolReport(report) => {
+                let used_max = if report.shape.is_bucket() {
+                    u64::MAX
+                } else {
+                    COUNT_MAX
+                };
+                is_valid_shape(report.shape)
+                    && report.granted <= POOL_GRANTED_MAX
+                    && report.used.cast_unsigned() <= used_max
+                    && report.unused.max(report.wanted).max(report.next_cost) <= POOL_AMOUNT_MAX
+            }
+            LeaseMessage::PoolGrant(grant) => grant.granted <= POOL_GRANTED_MAX,
+            LeaseMessage::PoolRecall(recall) => is_valid_shape(recall.shape),
+        };
+        if !is_valid {
+            return Err(FrameError::Bounds("lease"));
+        }
+        let row = RowKey {
+            rule: RuleId(u64::from_le_bytes(self.rule)),
+            window: wire::window_checked(self.window_start, self.window_millis)?,
+            key: KeyHash(u128::from_le_bytes(self.key)),
+        };
+        Ok((row, self.message))
+    }
+}
+
+/// The cost of all requests that can wait for one pool.
+const POOL_AMOUNT_MAX: u64 = 1 << 46;
+/// The grants of one term: billions of requests of the largest cost, and far from overflow.
+const POOL_GRANTED_MAX: u64 = 1 << 62;
+
+fn is_valid_shape(shape: Shape) -> bool {
+    let periods = if shape.is_bucket() {
+        1..=WINDOW_MILLIS_MAX
+    } else {
+        0..=0
+    };
+    (1..=COUNT_MAX).contains(&shape.capacity)
+        && shape.rate <= COUNT_MAX
+        && periods.contains(&shape.period_millis)
+}
+
+/// Returns whether `bytes` are a frame of version 5.
+#[must_use]
+pub fn has_leases(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&FRAME_VERSION_LEASES)
+}
+
+/// Returns a frame of version 5 as text for traces: a line for the header, and one for each message.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_leases(bytes: &[u8]) -> String {
+    match decode_leases(bytes) {
+        Ok(frame) => {
+            let header = format!("leases of {}, {:?}", frame.sender.node, frame.condition);
+            let messages = frame.messages.iter();
+            let messages = messages.map(|(row, message)| format!("\n    {:x?} {message:?}", row.key));
+            std::iter::once(header).chain(messages).collect()
+        }
+        Err(error) => error.to_string(),
+    }
+}
+
+/// Returns the bytes that a message adds to a frame.
+pub(crate) fn lease_message_bytes(row: &RowKey, message: LeaseMessage) -> usize {
+    let mut size = bincode::enc::write::SizeWriter::default();
+    bincode::encode_into_writer(
+        WireMessage::new(row, message),
+        &mut size,
+        bincode::config::standard(),
+    )
+    .expect("counting bytes does not fail");
+    size.bytes_written + message.refunds().map_or(0, |_| REFUNDS_BYTES_MAX)
+}
+
+fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
+    let mut padding = Vec::new();
+    if let Some(condition) = frame.condition {
+        let refunds = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
+            let Refunds { pending, refunded } = message.refunds()?;
+            Some((index, pending, refunded))
+        });
+        let refunds: Vec<WireRefunds> = refunds.collect();
+        padding.push(condition as u8);
+        if frame.layout != Layout::default() || !refunds.is_empty() {
+            padding.push(frame.layout.0);
+        }
+        if !refunds.is_empty() {
+            wire::write(&refunds, &mut padding);
+        }
+    }
+    padding.resize(frame.padding.max(padding.len()), 0);
+    padding
+}
+
+/// Adds the refunds in the `padding` of a frame to its reports.
+fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
+    let Some(list) = padding
+        .get(2..)
+        .filter(|list| frame.condition.is_some() && !list.is_empty())
+    else {
+        return Ok(());
+    };
+    for (index, pending, refunded) in wire::read_prefix::<Vec<WireRefunds>>(list)? {
+        match usize::try_from(index)
+            .ok()
+            .and_then(|at| frame.messages.get_mut(at))
+        {
+            Some((_, LeaseMessage::PoolReport(report))) => {
+                report.refunds = Refunds {
+                    pending: pending.min(POOL_AMOUNT_MAX),
+                    refunded,
+                }
+            }
+            _ => return Err(FrameError::Bounds("refunds")),
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
+    let (messages, padding) = (frame.messages.iter(), encode_padding(frame));
+    let frame = Wire {
+        sender: wire::replica_to_wire(&frame.sender),
+        sent_at: frame.sent_at.0,
+        probe: frame.probe,
+        echo: frame.echo,
+        messages: messages
+            .map(|(row, message)| WireMessage::new(row, *message))
+            .collect(),
+        padding,
+    };
+    let mut bytes = vec![FRAME_VERSION_LEASES];
+    wire::write(&frame, &mut bytes);
+    bytes
+}
+
+pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
+    let (&version, rest) = bytes.split_first().ok_or(FrameError::Bounds("empty"))?;
+    if version != FRAME_VERSION_LEASES {
+        return Err(FrameError::Version(version));
+    }
+    let frame: Wire = wire::read(rest)?;
+    let mut decoded = LeaseFrame {
+        sender: wire::replica_from_wire(&frame.sender)?,
+        sent_at: UnixMillis(frame.sent_at),
+        probe: frame.probe,
+        echo: frame.echo,
+        messages: frame
+            .messages
+            .iter()
+            .map(WireMessage::checked)
+            .collect::<Result<_, _>>()?,
+        condition: match frame.padding.first() {
+            Some(1) => Some(Condition::Ready),
+            Some(2) => Some(Condition::Recovering),
+            Some(3) => Some(Condition::Lagging),
+            _ => None,
+        },
+        layout: Layout(frame.padding.get(1).copied().unwrap_or(0)),
+        padding: frame.padding.len(),
+    };
+    decode_refunds(&frame.padding, &mut decoded)?;
+    Ok(decoded)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::replica::Generation;
+    use weir_rules::Window;
+
+    const ROW: RowKey = RowKey {
+        rule: RuleId(0x0807_0605_0403_0201),
+        window: Window {
+            start: UnixMillis(60),
+            end: UnixMillis(120),
+        },
+        key: KeyHash(9),
+    };
+
+    fn frame(messages: Vec<(RowKey, LeaseMessage)>) -> LeaseFrame {
+        LeaseFrame {
+            sender: ReplicaId {
+                node: "n1".parse().unwrap(),
+                generation: Generation(7),
+            },
+            sent_at: UnixMillis(100),
+            probe: Some(11),
+            echo: None,
+            messages,
+            condition: None,
+            layout: Layout::default(),
+            padding: 0,
+        }
+    }
+
+    fn message() -> impl Strategy<Value = LeaseMessage> {
+        (
+            any::<[u64; 2]>(),
+            [0..=COUNT_MAX, 0..=COUNT_MAX, 0..=COUNT_MAX],
+            0..5,
+        )
+            .prop_map(|([serial, term], mut counts, kind)| {
+                counts.sort_unstable();
+                let [count, lease, most] = counts;
+                let verdict = match kind {
+                    0 => Verdict::Partial,
+                    1 => Verdict::Complete,
+                    2 => Verdict::Exhausted { most },
+                    3 => Verdict::Recall {
+                        keep: most,
+                        preempts: true,
+                    },
+                    _ => {
+                        return LeaseMessage::Report(Report {
+                            serial,
+                            term,
+                            room: most,
+                            count,
+                            lease,
+                            covered: count,
+                            wanted: most,
+                            next_cost: lease,
+                            has_mixed_costs: true,
+                            is_conditional: true,
+                            is_request: true,
+                        });
+                    }
+                };
+                LeaseMessage::Grant(LeaseGrant {
+                    serial,
+                    term,
+                    lease,
+                    others: count,
+                    verdict,
+                })
+            })
+    }
+
+    #[test]
+    fn the_encoding_is_the_one_in_the_protocol_specification() {
+        let report = Report {
+            serial: 3,
+            term: 2,
+            room: 50,
+            count: 4,
+            lease: 6,
+            covered: 5,
+            wanted: 8,
+            next_cost: 3,
+            has_mixed_costs: false,
+            is_conditional: false,
+            is_request: true,
+        };
+        let grant = LeaseGrant {
+            serial: 3,
+            term: 2,
+            lease: 8,
+            others: 30,
+            verdict: Verdict::Recall {
+                keep: 1,
+                preempts: false,
+            },
+        };
+        let row = [&[1, 2, 3, 4, 5, 6, 7, 8, 60, 60, 9][..], &[0; 15]].concat();
+        let expected = [
+            &[5, 2, b'n', b'1', 7, 100, 1, 11, 0, 2][..],
+            &row,
+            &[0, 3, 2, 50, 4, 6, 5, 8, 3, 0, 0, 1],
+            &row,
+            &[1, 3, 2, 8, 30, 3, 1, 0],
+            &[0],
+        ];
+        let messages = vec![
+            (ROW, LeaseMessage::Report(report)),
+            (ROW, LeaseMessage::Grant(grant)),
+        ];
+        assert_eq!(encode_leases(&frame(messages)), expected.concat());
+    }
+
+    #[test]
+    fn refunds_follow_in_the_padding_and_leave_the_messages_unchanged() {
+        let with = |refunds| {
+            let report = |refunds| PoolReport {
+                shape: Shape::slots(1),
+                refunds,
+                ..PoolReport::default()
+            };
+            let reports =
+                [Refunds::default(), refunds].map(|refunds| (ROW, LeaseMessage::PoolReport(report(refunds))));
+            LeaseFrame {
+                condition: Some(Condition::Ready),
+                ..frame(reports.to_vec())
+            }
+        };
+        let sent = with(Refunds {
+            pending: 7,
+            refunded: 9,
+        });
+        let (plain, mut bytes) = (encode_leases(&with(Refunds::default())), encode_leases(&sent));
+        assert_eq!(
+            bytes,
+            [&plain[..plain.len() - 2], &[6, 1, 0, 1, 1, 7, 9]].concat()
+        );
+        assert_eq!(decode_leases(&bytes).unwrap().messages, sent.messages);
+        let index_at = bytes.len() - 3;
+        bytes[index_at] = 2;
+        assert!(matches!(
+            decode_leases(&bytes),
+            Err(FrameError::Bounds("refunds"))
+        ));
+    }
+
+    #[test]
+    fn the_condition_and_the_layout_are_the_first_bytes_of_the_padding() {
+        for (padding, layout, tail) in [
+            (0, Layout::new(1, false), &[1, 3][..]),
+            (3, Layout::new(1, false), &[3, 3, 0, 0]),
+            (0, Layout::new(2, false), &[2, 3, 1]),
+            (3, Layout::new(500, false), &[3, 3, 0x7f, 0]),
+            (0, Layout::new(3, true), &[2, 3, 0x82]),
+        ] {
+            let condition = Some(Condition::Lagging);
+            let bytes = encode_leases(&LeaseFrame {
+                condition,
+                layout,
+                padding,
+                ..frame(Vec::new())
+            });
+            assert!(bytes.ends_with(tail));
+            let decoded = decode_leases(&bytes).unwrap();
+            assert_eq!((decoded.condition, decoded.layout), (condition, layout));
+        }
+    }
+
+    #[test]
+    fn a_report_that_contradicts_itself_or_is_too_large_is_rejected() {
+        let valid = Report {
+            count: 1,
+            covered: 2,
+            lease: 2,
+            wanted: COUNT_MAX,
+            ..Report::default()
+        };
+        let decodes =
+            |report| decode_leases(&encode_leases(&frame(vec![(ROW, LeaseMessage::Report(report))]))).is_ok();
+        assert!(decodes(valid));
+        assert!(!decodes(Report { count: 3, ..valid }));
+        assert!(!decodes(Report { lease: 1, ..valid }));
+        assert!(!decodes(Report {
+            wanted: COUNT_MAX + 1,
+            ..valid
+        }));
+    }
+
+    proptest! {
+        #[test]
+        fn a_frame_decodes_to_itself_and_fits_its_size(messages in vec(message(), 0..30), padding in 0..2_000_usize, echo: u64) {
+            let messages = messages.into_iter().map(|message| (ROW, message)).collect();
+            let frame = LeaseFrame { padding, probe: Some(u64::MAX), echo: Some(echo), ..frame(messages) };
+            let bytes = encode_leases(&frame);
+            let body: usize = frame.messages.iter().map(|(row, message)| lease_message_bytes(row, *message)).sum();
+            prop_assert!(bytes.len() <= super::super::frame_bytes(&frame.sender) + LEASE_HEADER_BYTES_MAX + body + padding);
+            prop_assert_eq!(decode_leases(&bytes).unwrap(), frame);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Refunds the holds of dead replicas, whose requests will never be settled (docs/internals/protocol.md, §17).
+//!
+//! Each node raises the refunds of such a replica to its holds. If the replica was only partitioned, its own refunds merge with
+//! those by maximum, so no hold is refunded twice, and its costs still count.
+
+use std::time::Duration;
+
+use super::Replication;
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::Origin;
+use weir_rules::{Companion, Now, RowKey};
+
+/// A node that has stalled, or that a new node has yet to hear of, keeps its holds for this long.
+const REFUND_AFTER: Duration = Duration::from_secs(10);
+/// A table of a million rows takes six seconds.
+const SLOTS_PER_TICK: u32 = 1 << 14;
+
+/// The progress of a search through the counter table.
+#[derive(Default)]
+pub(super) struct Search {
+    starts_at: Option<Duration>,
+    cursor: Option<u32>,
+}
+
+impl Search {
+    pub(super) fn schedule(&mut self, now: Now) {
+        self.starts_at.get_or_insert(now.monotonic + REFUND_AFTER);
+    }
+}
+
+impl Replication {
+    /// The count of `subject` in the row of `key` has risen.
+    pub(super) fn note_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
+        if key.rule.companion_kind() == Some(Companion::Holds) && self.is_dead(subject) {
+            self.abandoned.schedule(now);
+        }
+    }
+
+    fn is_dead(&self, replica: OriginIndex) -> bool {
+        !self.origins.get(replica).is_none_or(Origin::is_live)
+    }
+
+    pub(super) fn refund_abandoned_holds(&mut self, now: Now) {
+        let search = &mut self.abandoned;
+        let start = || search.starts_at.take_if(|at| *at <= now.monotonic).map(|_| 0);
+        let Some(from) = search.cursor.or_else(start) else {
+            return;
+        };
+        let mut rows = Vec::new();
+        self.abandoned.cursor = self.counters.for_live_in(from, SLOTS_PER_TICK, |row, view| {
+            let is_holds = view.key.rule.companion_kind() == Some(Companion::Holds);
+            rows.extend(is_holds.then_some((row, view.key)));
+        });
+        for (row, key) in rows {
+            let peers = self
+                .rows
+                .get(row)
+                .map_or_else(Vec::new, |state| state.peers().to_vec());
+            for peer in peers {
+                if self.is_dead(peer.origin())
+                    && let Some(refunds) = self.find_or_make(&key.companion(Companion::Refunds), now)
+                {
+                    self.merge_count(refunds, peer.origin(), peer.count(), now);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Receives the frames of burst protection: leases, and the confirmation requests of version 0.2.
+
+use super::Replication;
+use crate::gossip::codec;
+use crate::gossip::codec::{COUNT_MAX, Confirmation, FrameError};
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::Origin;
+use crate::gossip::rows::row::Merge;
+use crate::replica::ReplicaId;
+use weir_rules::{Now, RowKey, UnixMillis};
+
+impl Replication {
+    pub(super) fn handle_leases(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
+        let frame = codec::decode_leases(frame)?;
+        let Some(sender) = self.hear_from_live(&frame.sender, frame.sent_at, now)? else {
+            return Ok(());
+        };
+        // A node gives up its implicit lease by storing an explicit one, which needs a row.
+        for (key, message) in &frame.messages {
+            if message.is_recall() && self.is_current(key, now) {
+                self.find_or_make(key, now);
+            }
+        }
+        let (leases, known) = self.leases_and_known();
+        leases.handle_frame(known, sender, &frame, now);
+        Ok(())
+    }
+
+    pub(super) fn handle_confirmations(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
+        let frame = codec::decode_confirmations(frame)?;
+        let Some(sender) = self.hear_from_live(&frame.sender, frame.sent_at, now)? else {
+            return Ok(());
+        };
+        let requests = frame
+            .confirmations
+            .iter()
+            .filter(|request| request.heard.is_none());
+        let answers: Vec<_> = requests
+            .filter_map(|request| self.confirm(sender, request, now))
+            .collect();
+        if let Some(address) = self.origins.get(sender).and_then(Origin::address) {
+            self.outbox.send_confirmations(&answers, address, now);
+        }
+        Ok(())
+    }
+
+    /// Merges the count in a confirmation request, and returns the answer.
+    fn confirm(&mut self, sender: OriginIndex, request: &Confirmation, now: Now) -> Option<Confirmation> {
+        let Confirmation { key, count, .. } = *request;
+        if key.window.start > now.wall.plus(self.config.max_clock_skew) {
+            return None;
+        }
+        let row = if count > 0 && self.is_current(&key, now) {
+            self.find_or_make(&key, now)
+        } else {
+            self.counters.find(&key)
+        };
+        if let Some(row) = row
+            && count > 0
+            && self.merge_count(row, sender, count, now) != Merge::Known
+        {
+            self.confirmations.note_told(sender, row);
+        }
+        let own = row
+            .and_then(|row| self.counters.view(row))
+            .map_or(0, |view| view.own);
+        Some(Confirmation {
+            key,
+            count: own.min(COUNT_MAX),
+            heard: Some(count),
+        })
+    }
+
+    fn hear_from_live(
+        &mut self,
+        sender: &ReplicaId,
+        sent_at: UnixMillis,
+        now: Now,
+    ) -> Result<Option<OriginIndex>, FrameError> {
+        let sender = self.hear_from(sender, sent_at, now)?;
+        Ok(sender.filter(|sender| self.origins.get(*sender).is_some_and(Origin::is_live)))
+    }
+
+    /// Returns whether requests can count in the window of `key` now or soon.
+    fn is_current(&self, key: &RowKey, now: Now) -> bool {
+        key.window.start <= now.wall.plus(self.config.max_clock_skew)
+            && now.wall < self.counters.until(key.rule, key.window)
+    }
+}

@@ -1,0 +1,231 @@
+//! Anti-entropy: exchanges digests and sends the rows that a peer lacks.
+
+use rand::Rng;
+use rand::seq::{IndexedRandom, IteratorRandom};
+
+use super::Replication;
+use crate::gossip::codec::{Delta, Digest};
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::repair::digest;
+use crate::gossip::repair::flow_control::REPLY_FRAMES_MAX;
+use crate::gossip::rows::origin::{OWN, Origin};
+use crate::gossip::send::compose::Frames;
+use crate::replica::ReplicaId;
+use weir_rules::Now;
+
+impl Replication {
+    /// Sends the peer the rows that it lacks by one page of its digest, and asks for those that this node lacks.
+    pub(super) fn handle_digest(
+        &mut self,
+        sender: &ReplicaId,
+        peer: Option<OriginIndex>,
+        digest: &Digest,
+        now: Now,
+    ) {
+        self.catch_up.handle_digest(sender, digest);
+        self.catch_up.review(&self.origins, &self.logs, now.monotonic);
+        let live = |peer: &OriginIndex| self.origins.get(*peer).is_some_and(Origin::is_live);
+        let Some(peer) = peer.filter(live) else {
+            return;
+        };
+        let claimed = digest::claimed_of(digest, self.origins.me());
+        if let Some(origin) = self.origins.get_mut(peer) {
+            origin.acknowledge(claimed);
+            origin.set_agreed(self.digests.is_own(digest).then_some(now.monotonic));
+        }
+        self.answer_digest(peer, digest, now);
+        let mut entries = digest.entries.iter();
+        let lacks =
+            entries.any(|entry| digest::lacks(&entry.log, entry.confirmed, &self.origins, &self.logs));
+        let is_told = self
+            .origins
+            .get(peer)
+            .is_some_and(|origin| origin.has_fresh_digest(now.monotonic));
+        // A node that is catching up asks at its own pace.
+        if digest.wants_reply || lacks && !is_told && self.is_caught_up() {
+            let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    fn answer_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
+        if now.monotonic >= self.outbox.repairs_ready_at() && self.deferred.is_empty() {
+            self.send_missing(peer, digest, now);
+        } else if digest::missing_ranges(peer, digest, &self.origins, &self.logs)
+            .next()
+            .is_some()
+        {
+            self.deferred.push(peer, digest.clone());
+        }
+    }
+
+    /// Answers the digests that have waited for the repair rate limit.
+    pub(super) fn answer_deferred(&mut self, now: Now) {
+        while now.monotonic >= self.outbox.repairs_ready_at()
+            && let Some((peer, digest)) = self.deferred.pop()
+        {
+            self.send_missing(peer, &digest, now);
+        }
+    }
+
+    fn send_missing(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
+        let mut frames = Frames::new(self.outbox.room(), self.outbox.frame_version());
+        let mut is_truncated = false;
+        for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
+            let composed = self.compose(log, gap, REPLY_FRAMES_MAX - frames.len());
+            // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
+            let is_awaited = log == OWN
+                || self
+                    .origins
+                    .get(log)
+                    .is_some_and(|origin| origin.is_live() || digest::lists(digest, origin.id()));
+            let is_useful = |delta: &Delta| is_awaited || delta.interval.after > 0 || !delta.rows.is_empty();
+            for composed in composed.into_iter().filter(|one| is_useful(&one.delta)) {
+                frames.push(composed);
+            }
+            if frames.len() >= REPLY_FRAMES_MAX {
+                is_truncated = true;
+                break;
+            }
+        }
+        if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
+            self.outbox.send_repairs(frames.done(is_truncated), address, now);
+        }
+    }
+
+    /// Asks for the rest of a truncated reply, once that has arrived.
+    pub(super) fn continue_repair(&mut self, now: Now) {
+        if let Some((peer, log)) = self.continuations.take_due(now.monotonic) {
+            let page = self.digests.page_from(&log, &self.origins, &self.logs);
+            self.send_pages(peer, &page, now);
+        }
+    }
+
+    fn send_pages(&mut self, peer: OriginIndex, pages: &[Digest], now: Now) {
+        if let Some(origin) = self.origins.get_mut(peer)
+            && let Some(address) = origin.address()
+        {
+            origin.note_digest(now.monotonic);
+            self.outbox.send_digest(pages, address, now);
+        }
+    }
+
+    /// Sends the digests of one tick.
+    pub(super) fn exchange_digests(&mut self, now: Now) {
+        let is_receiving = self.continuations.take_has_continued();
+        if self.leaving {
+            return self.request_acknowledgments(now);
+        }
+        let live = self.origins.live().map(|(index, _)| index);
+        // A node that batches pushes to every peer on every tick, and each push reveals the loss of the one before.
+        let is_batching = self.counters.is_batching() && self.origins.are_few() && self.is_caught_up();
+        let fanout = self.config.digest_fanout;
+        let mut peers = live.choose_multiple(&mut self.rng, if is_batching { fanout.min(1) } else { fanout });
+        if !self.is_caught_up() {
+            if !is_receiving {
+                self.request_catch_up(peers, now);
+            }
+            return;
+        }
+        let pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
+        let is_needless = |peer| self.digests.is_needless(peer, now.monotonic);
+        peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_needless));
+        if let Some(peer) = peers.as_slice().choose(&mut self.rng).copied() {
+            let history = self
+                .digests
+                .next_history_page(&self.origins, &self.logs, now.monotonic);
+            self.send_pages(peer, &history, now);
+        }
+        for peer in peers {
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    /// Exchanges whole digests with the peers whose claims this node lacks, and then with `others`. A long digest goes
+    /// to one peer only.
+    fn request_catch_up(&mut self, others: Vec<OriginIndex>, now: Now) {
+        let pages = wanting_reply(self.digests.whole(&self.origins, &self.logs));
+        let most = if pages.len() > self.config.digest_pages {
+            1
+        } else {
+            others.len()
+        };
+        let teachers = self
+            .catch_up
+            .teachers()
+            .filter_map(|peer| self.origins.index_of(peer));
+        let teachers = teachers.filter(|peer| self.origins.get(*peer).is_some_and(Origin::is_live));
+        let mut peers = teachers.choose_multiple(&mut self.rng, most);
+        for other in others {
+            if peers.len() < most && !peers.contains(&other) {
+                peers.push(other);
+            }
+        }
+        for peer in peers {
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    /// Asks every peer how much it holds of this node's log, in one page.
+    fn request_acknowledgments(&mut self, now: Now) {
+        let own = self.logs.of(OWN).describe(self.origins.own());
+        let mut pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
+        if pages.len() > 1 || !pages.iter().any(|page| digest::lists(page, &own.log)) {
+            pages = vec![digest::list_page(vec![own])];
+        }
+        let pages = wanting_reply(pages);
+        let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
+        for peer in live {
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    /// Sends digests to peers that have just appeared: to so few that a newcomer hears from a handful of
+    /// nodes, and not from all of a large cluster at once. It asks by itself what nobody tells it.
+    pub(super) fn greet(&mut self, fresh: Vec<OriginIndex>, now: Now) {
+        let few = self.config.digest_fanout.max(1);
+        let others = self.origins.everybody().len() - fresh.len();
+        let greets = others < few || self.rng.random_ratio(few as u32, others as u32);
+        let chosen = fresh.into_iter().filter(|_| greets);
+        for index in chosen.choose_multiple(&mut self.rng, few) {
+            let mut pages = self.digests.whole(&self.origins, &self.logs);
+            // A newcomer that replied to every page would request all logs at once.
+            if let Some(first) = pages.first_mut() {
+                first.wants_reply = true;
+            }
+            self.send_pages(index, &pages, now);
+        }
+    }
+
+    /// Asks the owners of logs with a gap for what is missing in it.
+    pub(super) fn ask_for_gaps(&mut self, now: Now) {
+        if self.logs.poll_timeout().is_none_or(|at| at > now.monotonic) {
+            return;
+        }
+        let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
+        for owner in self.logs.take_gaps(&live, now.monotonic) {
+            if let Some(origin) = self.origins.get(owner)
+                && let Some(entry) = self.logs.of(owner).describe_gap(origin)
+                && let Some(address) = origin.address()
+            {
+                self.outbox
+                    .send_digest(&[digest::list_page(vec![entry])], address, now);
+            }
+        }
+    }
+
+    /// Has refused rows of the logs of `owners` sent again once there is room for them.
+    pub(super) fn mend_holes(&mut self, owners: &[OriginIndex], now: Now) {
+        let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
+        for (log, waiting) in self.logs.mend_holes(owners, has_room, now) {
+            self.hold_loose(log, waiting);
+        }
+    }
+}
+
+fn wanting_reply(mut pages: Vec<Digest>) -> Vec<Digest> {
+    for page in &mut pages {
+        page.wants_reply = true;
+    }
+    pages
+}

@@ -1,0 +1,69 @@
+//! Exports rows for a snapshot, and restores them.
+
+use std::time::Duration;
+
+use super::Replication;
+use crate::gossip::codec::DeltaRow;
+use crate::gossip::rows::origin::OWN;
+use crate::gossip::rows::row::Merge;
+use crate::gossip::snapshot;
+use weir_rules::{Companion, Now, UnixMillis};
+
+impl Replication {
+    /// What is known of the rows in `slots` slots from `from` on, of reported windows and those of at least `length` that still matter
+    /// (one that slides does until the next one ends): one element for each replica that counted. A row without a
+    /// subject was counted here and never told to anybody. Returns where to go on, too, or `None` at the end of the table.
+    #[must_use]
+    pub fn kept_rows(
+        &self,
+        from: u32,
+        slots: u32,
+        length: Duration,
+        now: UnixMillis,
+    ) -> (Vec<DeltaRow>, Option<u32>) {
+        snapshot::kept_rows(self.parts(), from, slots, length, now)
+    }
+
+    /// Takes in what [`Replication::kept_rows`] gave, in this life or another one, and returns how many rows found a
+    /// place. To be called before the first frame arrives. What no peer tells of by itself, they are told of later.
+    pub fn restore(&mut self, rows: &[DeltaRow], now: Now) -> usize {
+        rows.iter().filter(|row| self.restore_row(row, now)).count()
+    }
+
+    fn restore_row(&mut self, row: &DeltaRow, now: Now) -> bool {
+        let window = row.key.window;
+        let until = self.counters.until(row.key.rule, window);
+        let is_over = until <= now.wall && !self.counters.keeps_ended(until);
+        if is_over || window.start > now.wall.plus(self.config.max_clock_skew) {
+            return false;
+        }
+        let Some(found) = self.find_or_make(&row.key, now) else {
+            return false;
+        };
+        let Some(subject) = &row.subject else {
+            self.counters.restore_own(found, row.count);
+            // The requests of the previous process have ended.
+            if row.key.rule.companion_kind() == Some(Companion::Holds)
+                && let Some(refunds) = self.find_or_make(&row.key.companion(Companion::Refunds), now)
+            {
+                self.counters.restore_own(refunds, row.count);
+            }
+            return true;
+        };
+        let subject = self.origins.hear_of(subject).filter(|subject| *subject != OWN);
+        let (Some(subject), Some(state)) = (subject, self.rows.get_mut(found)) else {
+            return false;
+        };
+        let merge = state.merge(subject, row.count);
+        if merge == Merge::Known {
+            return true;
+        }
+        self.origins.note_merge(subject, merge);
+        let (transfers, known) = self.transfers_and_known();
+        transfers.show_increase(known, found, merge.increase());
+        transfers.note_grants(known, found, subject, &row.grants);
+        self.note_holds(&row.key, subject, now);
+        self.restored.note(found, subject, row.count);
+        true
+    }
+}

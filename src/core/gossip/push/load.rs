@@ -1,0 +1,44 @@
+//! Detects when immediate pushes for many clients cost more than they are worth (docs/internals/protocol.md, §4).
+
+use std::time::Duration;
+
+use crate::gossip::send::pacer::Pacer;
+use weir_rules::KeyHash;
+
+/// Clusters up to this size never batch: a push costs them few datagrams.
+pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;
+
+/// A node is loaded when more than ten clients per second cause a push, after a burst of 16. Below that rate, the
+/// tick would send as many datagrams.
+const INTERVAL: Duration = Duration::from_millis(100);
+const BURST: u32 = 16;
+/// Load lasts this long after the rate was exceeded.
+const LASTS: Duration = Duration::from_secs(1);
+
+/// See the module.
+pub(crate) struct PushLoad {
+    rate: Pacer,
+    last_client: Option<KeyHash>,
+    loaded_until: Duration,
+}
+
+impl PushLoad {
+    pub(crate) fn new() -> Self {
+        Self {
+            rate: Pacer::new(INTERVAL, BURST),
+            last_client: None,
+            loaded_until: Duration::ZERO,
+        }
+    }
+
+    /// Records that a count of `client` is due. A single client causes no load, so it keeps an exact countdown at any rate.
+    pub(crate) fn note_due(&mut self, client: KeyHash, now: Duration) {
+        if self.last_client.replace(client) != Some(client) && !self.rate.take(now) {
+            self.loaded_until = now + LASTS;
+        }
+    }
+
+    pub(crate) fn is_loaded(&self, now: Duration) -> bool {
+        now < self.loaded_until
+    }
+}

@@ -1,0 +1,189 @@
+//! Which rows leave when: what a change is worth decides (docs/internals/protocol.md, §4).
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::urgency::{Change, Urgency};
+use crate::gossip::config::ReplicationConfig;
+use crate::gossip::log::held::Waiting;
+use crate::gossip::rows::store::RowStore;
+use crate::gossip::send::pacer::Pacer;
+use crate::table::{RowRef, RowView};
+use weir_rules::{RuleId, Significance, SyncMode, UnixMillis};
+
+/// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
+pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);
+/// With repair, such counts reach all nodes within ten seconds.
+const DEFERRAL: Duration = Duration::from_secs(5);
+
+/// What the worth of a change depends on, beside its row.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stakes {
+    /// All that is known to count against the limit of the row now.
+    pub(crate) total: u64,
+    /// How many replicas share the limit.
+    pub(crate) replicas: u32,
+    /// There is somebody to tell.
+    pub(crate) has_peers: bool,
+    /// This replica gave rights of the row away.
+    pub(crate) has_granted: bool,
+}
+
+/// Rows that wait to leave: those that are due, those that the next tick pushes, and adopted ones.
+pub(crate) struct Unsent {
+    significance: Significance,
+    /// Nothing is held back any more.
+    leaving: bool,
+    due: Vec<RowRef>,
+    dirty: Vec<RowRef>,
+    /// Small counts of long windows, with the time to send each.
+    deferred: VecDeque<(Duration, RowRef)>,
+    /// Counts of dead replicas that nobody else passes on.
+    adopted: Vec<Waiting>,
+    coalesce: Duration,
+    bursts: Pacer,
+}
+
+impl Unsent {
+    pub(crate) fn new(config: &ReplicationConfig) -> Self {
+        Self {
+            significance: config.significance,
+            leaving: false,
+            due: Vec::new(),
+            dirty: Vec::new(),
+            deferred: VecDeque::new(),
+            adopted: Vec::new(),
+            coalesce: config.coalesce,
+            bursts: Pacer::new(config.coalesce, config.bursts),
+        }
+    }
+
+    /// When the unsent hits of `row` leave.
+    pub(crate) fn urgency(&self, row: &RowView, stakes: Stakes, wall: UnixMillis) -> Urgency {
+        let Stakes {
+            total,
+            replicas,
+            has_peers,
+            has_granted,
+        } = stakes;
+        let Some(limit) = row.limit else {
+            // Peers go on by the old counts until they hear of a reset.
+            let is_due = row.key.rule == RuleId::RESETS && has_peers;
+            return if is_due { Urgency::Due } else { Urgency::Dirty };
+        };
+        let is_over = row.key.window.end <= wall;
+        let change = Change {
+            unsent: row.own - row.published,
+            own: Some(row.own),
+            used: total,
+            limit,
+            replicas,
+        };
+        let urgency = change.urgency(self.significance);
+        if self.leaving {
+            Urgency::Due
+        } else if row.mode == Some(SyncMode::Local) {
+            // Told of to be audited: nobody decides by it.
+            Urgency::Dirty
+        } else if row.bounded && has_granted {
+            Urgency::Dirty
+        } else if urgency == Urgency::Held || !is_over && !row.bounded && has_peers {
+            // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.
+            urgency
+        } else {
+            Urgency::Dirty
+        }
+    }
+
+    /// Lists `row`, unless it is listed to leave as soon.
+    pub(crate) fn list(&mut self, row: RowRef, urgency: Urgency, rows: &mut RowStore) {
+        let Some(state) = rows.get_mut(row) else {
+            return;
+        };
+        let listed = match urgency {
+            Urgency::Due if state.become_due() => &mut self.due,
+            Urgency::Dirty if state.become_dirty() => &mut self.dirty,
+            _ => return,
+        };
+        // Where rows come and go faster than they are pushed, those that are gone are struck off, so that the list
+        // stays in proportion to the rows there are.
+        if listed.len() >= 2 * rows.known() + STALE_MAX {
+            listed.retain(|row| rows.get(*row).is_some());
+        }
+        listed.push(row);
+    }
+
+    /// Sends a held row after [`DEFERRAL`], with all hits that it gets until then.
+    pub(crate) fn defer(&mut self, row: RowRef, now: Duration, rows: &mut RowStore) {
+        if rows.get_mut(row).is_some_and(|state| state.set_deferred(true)) {
+            self.deferred.push_back((now + DEFERRAL, row));
+        }
+    }
+
+    /// Lists the deferred rows whose time has come for the next push.
+    pub(crate) fn list_deferred(&mut self, now: Duration, rows: &mut RowStore) {
+        while let Some((_, row)) = self.deferred.pop_front_if(|(at, _)| *at <= now) {
+            if rows.get_mut(row).is_some_and(|state| state.set_deferred(false)) {
+                self.list(row, Urgency::Dirty, rows);
+            }
+        }
+    }
+
+    /// Has the next push tell of counts that nobody else passes on.
+    pub(crate) fn adopt(&mut self, untold: impl IntoIterator<Item = Waiting>) {
+        self.adopted.extend(untold);
+    }
+
+    /// From now on nothing is held back.
+    pub(crate) fn handle_leave(&mut self) {
+        self.leaving = true;
+    }
+
+    /// Bursts are so many times further apart from now on: each goes to a crowd.
+    pub(crate) fn space_bursts(&mut self, times: u32) {
+        self.bursts.set_interval(self.coalesce * times);
+    }
+
+    /// What is due, as soon as the pacer lets it leave.
+    pub(crate) fn take_due(&mut self, now: Duration) -> Option<Vec<RowRef>> {
+        let leaves = self.waits_for_burst() && self.bursts.take(now);
+        leaves.then(|| std::mem::take(&mut self.due))
+    }
+
+    /// What is due and what is dirty, whatever the pacer says.
+    pub(crate) fn take_all(&mut self) -> (Vec<RowRef>, Vec<RowRef>) {
+        (std::mem::take(&mut self.due), std::mem::take(&mut self.dirty))
+    }
+
+    /// What was adopted.
+    pub(crate) fn take_adopted(&mut self) -> Vec<Waiting> {
+        std::mem::take(&mut self.adopted)
+    }
+
+    /// When [`Unsent::take_due`] has something to give.
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        self.waits_for_burst().then(|| self.bursts.ready_at())
+    }
+
+    /// Whether a row is due that the pacer still holds.
+    pub(crate) fn has_due(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    /// Whether nothing waits.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.due.is_empty() && self.dirty.is_empty() && self.adopted.is_empty()
+    }
+
+    /// Rows that wait to be pushed, and adopted ones that wait for a place in our log.
+    pub(crate) fn unsent_and_unplaced(&self) -> (usize, usize) {
+        (self.due.len() + self.dirty.len(), self.adopted.len())
+    }
+
+    fn waits_for_burst(&self) -> bool {
+        !self.due.is_empty() || !self.adopted.is_empty()
+    }
+}
+
+/// So many listed rows that are gone are not worth a pass over the list.
+const STALE_MAX: usize = 64;

@@ -1,0 +1,330 @@
+//! What a node that starts must know before it may call itself caught up: all that the first peers it hears from
+//! claim, as far as anybody can still give it.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::Duration;
+
+use super::digest;
+use crate::gossip::codec::{Digest, Version};
+use crate::gossip::log::held::HeldLogs;
+use crate::gossip::rows::origin::Origins;
+use crate::replica::ReplicaId;
+
+/// Least time between the first peer and having caught up: five rounds of digests. Of nodes that start together none
+/// knows anything, and each may hear from another of them first.
+const MEETING_TIME: Duration = Duration::from_millis(500);
+
+/// Who has learnt nothing more for so long knows what can be known: the rest died with its owner, or is of a peer
+/// that cannot be reached. Twenty rounds of digests: on a network that loses half of all datagrams, one of them
+/// brings something but for one start in 10⁵.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Peers gone by at most. Each heard most of what there is, and what it tells later comes by itself.
+const PEERS_MAX: usize = 8;
+
+/// Most pages of one peer that wait for those before them: more than a digest of 32,768 logs usually has.
+const EARLY_PAGES_MAX: usize = 4_096;
+
+/// What a peer claimed in its first whole digest.
+#[derive(Debug, Default)]
+struct Claims {
+    /// The end of the contiguous range that pages have covered; `None` before the first.
+    covered_to: Option<ReplicaId>,
+    /// The ranges of the pages that came before their turn, by their lower end.
+    early: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
+    is_whole: bool,
+    /// Its claims, from the first one that this node does not hold.
+    lacking: BTreeMap<ReplicaId, Version>,
+}
+
+impl Claims {
+    /// Takes in a page of the first digest, in any order. After a lost page, a later digest supplies it. Returns whether
+    /// more logs are covered than before.
+    fn extend(&mut self, page: &Digest) -> bool {
+        let is_covered = page.up_to.is_some() && page.up_to <= self.covered_to;
+        if is_covered || page.above > self.covered_to && self.early.len() >= EARLY_PAGES_MAX {
+            return false;
+        }
+        for entry in &page.entries {
+            let claimed = self.lacking.entry(entry.log.clone()).or_insert(entry.confirmed);
+            *claimed = entry.confirmed.min(*claimed);
+        }
+        self.early.insert(page.above.clone(), page.up_to.clone());
+        let mut has_advanced = false;
+        while let Some(next) = self.early.first_entry()
+            && *next.key() <= self.covered_to
+        {
+            let up_to = next.remove();
+            self.is_whole |= up_to.is_none();
+            self.covered_to = self.covered_to.take().max(up_to);
+            has_advanced = true;
+        }
+        has_advanced
+    }
+
+    /// Takes in a page of a later digest: what the peer claims no more, since its windows have ended, it cannot give.
+    fn lower(&mut self, page: &Digest) {
+        let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        for (log, claimed) in self.lacking.range_mut((above, Bound::Unbounded)) {
+            if page.up_to.as_ref().is_some_and(|up_to| log > up_to) {
+                break;
+            }
+            *claimed = (*claimed).min(digest::claimed_of(page, log));
+        }
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct CatchUp {
+    /// When the first peer was met.
+    met_at: Option<Duration>,
+    peers: BTreeMap<ReplicaId, Claims>,
+    /// The least that was ever left to learn of these claims, and when it became so little.
+    least_left: Option<Version>,
+    learnt_at: Duration,
+    is_done: bool,
+    /// What was lacking then did not come any more.
+    gave_up: bool,
+}
+
+impl CatchUp {
+    /// For a node that stood still beside peers that it knows: the first of them that answers tells it enough.
+    pub(crate) fn after_standstill(now: Duration) -> Self {
+        Self {
+            met_at: Some(now.saturating_sub(MEETING_TIME)),
+            learnt_at: now,
+            ..Self::default()
+        }
+    }
+
+    /// Whether all that can be known has been held once.
+    pub(crate) fn is_done(&self) -> bool {
+        self.is_done
+    }
+
+    /// Whether something that a peer claimed, or every peer, was waited for in vain.
+    pub(crate) fn gave_up(&self) -> bool {
+        self.gave_up
+    }
+
+    /// The peers that claimed something that is still lacking.
+    pub(crate) fn teachers(&self) -> impl Iterator<Item = &ReplicaId> {
+        let lacking = self.peers.iter().filter(|(_, claims)| !claims.lacking.is_empty());
+        lacking.map(|(peer, _)| peer)
+    }
+
+    /// A page of a digest came.
+    pub(crate) fn handle_digest(&mut self, sender: &ReplicaId, page: &Digest) {
+        if self.is_done || digest::is_list(page) {
+            return;
+        }
+        let has_room = self.peers.len() < PEERS_MAX;
+        let claims = match self.peers.get_mut(sender) {
+            Some(claims) => claims,
+            None if has_room => self.peers.entry(sender.clone()).or_default(),
+            None => return,
+        };
+        if claims.is_whole {
+            return claims.lower(page);
+        }
+        if claims.extend(page) {
+            self.least_left = None;
+        }
+    }
+
+    /// Looks whether what was lacking is held by now.
+    pub(crate) fn review(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) {
+        if self.is_done {
+            return;
+        }
+        let (mut heard, mut lacks) = (false, false);
+        for claims in self.peers.values_mut().filter(|claims| claims.is_whole) {
+            // Only the first is looked at, because this runs for every frame.
+            while let Some(first) = claims.lacking.first_entry()
+                && !digest::lacks(first.key(), *first.get(), origins, logs)
+            {
+                first.remove();
+            }
+            heard = true;
+            lacks |= !claims.lacking.is_empty();
+        }
+        let has_met_others = self.met_at.is_some_and(|at| at + MEETING_TIME <= now);
+        self.is_done = heard && !lacks && has_met_others;
+    }
+
+    /// Membership shows live peers, or none: who was alone, begins anew with the next one.
+    pub(crate) fn handle_membership(&mut self, has_peers: bool, now: Duration) {
+        if self.is_done || has_peers == self.met_at.is_some() {
+            return;
+        }
+        *self = Self {
+            met_at: has_peers.then_some(now),
+            learnt_at: now,
+            ..Self::default()
+        };
+    }
+
+    /// A round of digests begins.
+    pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) {
+        if self.is_done || self.met_at.is_none() {
+            return;
+        }
+        self.review(origins, logs, now);
+        let left = self.left(origins, logs);
+        if self.least_left.is_none_or(|least| left < least) {
+            (self.least_left, self.learnt_at) = (Some(left), now);
+        }
+        self.gave_up = !self.is_done && self.learnt_at + PATIENCE <= now;
+        self.is_done |= self.gave_up;
+    }
+
+    /// Versions that are claimed by a peer and were not received.
+    fn left(&self, origins: &Origins, logs: &HeldLogs) -> Version {
+        let lacking = self.peers.values().flat_map(|claims| &claims.lacking);
+        let left = lacking.map(|(log, claimed)| {
+            let received = origins
+                .index_of(log)
+                .map_or(0, |index| logs.of(index).received_of(*claimed));
+            claimed.saturating_sub(received)
+        });
+        left.fold(0, Version::saturating_add)
+    }
+
+    /// `replica` is gone: what it alone knew cannot be known.
+    pub(crate) fn handle_death(&mut self, replica: &ReplicaId) {
+        self.peers.remove(replica);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+    use crate::gossip::codec::{Delta, DigestEntry, Interval};
+    use crate::gossip::config::ReplicationConfig;
+    use crate::gossip::rows::store::RowStore;
+    use crate::replica::Generation;
+
+    const TICK: Duration = Duration::from_millis(100);
+
+    fn replica(name: &str) -> ReplicaId {
+        ReplicaId {
+            node: name.parse().unwrap(),
+            generation: Generation(1),
+        }
+    }
+
+    fn page(claims: &[(&str, Version)]) -> Digest {
+        let entries = claims.iter().map(|(log, confirmed)| DigestEntry {
+            log: replica(log),
+            confirmed: *confirmed,
+            received: Vec::new(),
+        });
+        Digest {
+            entries: entries.collect(),
+            ..Digest::default()
+        }
+    }
+
+    /// A node that has just met `b` and `c`.
+    struct Joiner {
+        catch_up: CatchUp,
+        origins: Origins,
+        logs: HeldLogs,
+        now: Duration,
+    }
+
+    impl Joiner {
+        fn new() -> Self {
+            let mut origins = Origins::new(replica("a"), &ReplicationConfig::default());
+            let at = SocketAddr::from(([127, 0, 0, 1], 1));
+            origins.handle_membership(&[(replica("b"), at), (replica("c"), at)], Duration::ZERO);
+            let mut catch_up = CatchUp::default();
+            catch_up.handle_membership(true, Duration::ZERO);
+            Self {
+                catch_up,
+                origins,
+                logs: HeldLogs::new(),
+                now: Duration::ZERO,
+            }
+        }
+
+        /// A tick passes.
+        fn tick(&mut self) -> bool {
+            self.now += TICK;
+            self.catch_up.handle_tick(&self.origins, &self.logs, self.now);
+            self.catch_up.is_done()
+        }
+
+        fn receive(&mut self, log: &str, after: Version, to: Version) {
+            let delta = Delta {
+                log: replica(log),
+                interval: Interval { after, to },
+                complete_at: to,
+                paused: false,
+                rows: Vec::new(),
+            };
+            let log = self.origins.hear_of(&delta.log).unwrap();
+            let held = self.logs.of_mut(log);
+            held.claim(&delta, Vec::new(), &mut RowStore::default());
+        }
+    }
+
+    #[test]
+    fn one_that_starts_with_others_does_not_take_the_first_word_of_one_of_them_for_all() {
+        let mut joiner = Joiner::new();
+        joiner.catch_up.handle_digest(&replica("b"), &page(&[]));
+        assert!(!joiner.tick());
+        joiner.catch_up.handle_digest(&replica("c"), &page(&[("c", 5)]));
+        assert!((0..6).all(|_| !joiner.tick()));
+        joiner.receive("c", 0, 5);
+        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+    }
+
+    #[test]
+    fn the_pages_of_a_digest_count_in_any_order() {
+        let mut joiner = Joiner::new();
+        let ranged = |above: Option<&str>, up_to: Option<&str>| Digest {
+            above: above.map(replica),
+            up_to: up_to.map(replica),
+            ..page(&[])
+        };
+        for page in [ranged(Some("m"), None), ranged(None, Some("f"))] {
+            joiner.catch_up.handle_digest(&replica("b"), &page);
+        }
+        assert!((0..6).all(|_| !joiner.tick()));
+        joiner
+            .catch_up
+            .handle_digest(&replica("b"), &ranged(Some("f"), Some("m")));
+        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+    }
+
+    #[test]
+    fn what_its_peer_claims_no_more_is_not_waited_for() {
+        let mut joiner = Joiner::new();
+        let claims = [("b", 1), ("dead", 9)];
+        joiner.catch_up.handle_digest(&replica("b"), &page(&claims));
+        joiner.receive("b", 0, 1);
+        assert!((0..6).all(|_| !joiner.tick()));
+        assert!(joiner.catch_up.teachers().eq([&replica("b")]));
+        // The last window of the dead replica is over.
+        joiner.catch_up.handle_digest(&replica("b"), &page(&claims[..1]));
+        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+    }
+
+    #[test]
+    fn it_waits_while_something_comes_and_gives_up_on_what_does_not() {
+        let mut joiner = Joiner::new();
+        joiner.catch_up.handle_digest(&replica("b"), &page(&[("b", 101)]));
+        for version in 0..100 {
+            joiner.receive("b", version, version + 1);
+            assert!(!joiner.tick(), "{version} of 101");
+        }
+        let patience = PATIENCE.as_millis() / TICK.as_millis();
+        assert!((1..patience).all(|_| !joiner.tick()));
+        assert!(joiner.tick() && joiner.catch_up.gave_up());
+    }
+}

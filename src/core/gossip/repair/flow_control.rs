@@ -1,0 +1,81 @@
+//! Flow control of long repairs, such as a join. A truncated reply is continued by one more request, so the receiver sets
+//! the pace, and a slow receiver gets no more frames than a fast one.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::gossip::codec::Digest;
+use crate::gossip::log::version_log::OriginIndex;
+use crate::replica::ReplicaId;
+
+/// Most frames in the reply to one page of a digest. The last frame of a truncated reply is marked `paused`.
+pub(crate) const REPLY_FRAMES_MAX: usize = 32;
+
+/// The last frame of a reply may overtake the others, so its receiver waits this long for the missing ones.
+const REORDERING: Duration = Duration::from_millis(2);
+
+/// The receiver's side: decides which truncated replies to continue.
+#[derive(Debug, Default)]
+pub(crate) struct Continuations {
+    /// Frames that brought new versions since the last continuation.
+    useful_frames: usize,
+    /// The sender of the last truncated reply, the log in which it ended, and the end of the wait for its frames.
+    truncated: Option<(OriginIndex, ReplicaId, Duration)>,
+    has_continued: bool,
+}
+
+impl Continuations {
+    /// Counts a frame that brought new versions.
+    pub(crate) fn note_useful_frame(&mut self) {
+        self.useful_frames += 1;
+    }
+
+    /// Records that a useful frame of `peer` ended a reply in `log`.
+    pub(crate) fn note_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
+        self.truncated = Some((peer, log, now + REORDERING));
+    }
+
+    /// Returns when [`Continuations::take_due`] must be called.
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        self.truncated.as_ref().map(|(.., at)| *at)
+    }
+
+    /// Returns the peer and the log of a reply to continue: one that has arrived, and most of which was new. Of several
+    /// replies with the same rows, only one is therefore continued.
+    pub(crate) fn take_due(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
+        let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
+        let (peer, log, _) = self.truncated.take_if(|(.., at)| is_complete || *at <= now)?;
+        if self.useful_frames <= REPLY_FRAMES_MAX / 2 {
+            return None;
+        }
+        (self.useful_frames, self.has_continued) = (0, true);
+        Some((peer, log))
+    }
+
+    /// Returns whether a reply was continued since the last call, or is about to be.
+    pub(crate) fn take_has_continued(&mut self) -> bool {
+        std::mem::take(&mut self.has_continued) || self.truncated.is_some()
+    }
+}
+
+/// The sender's side: digests that wait for the repair rate limit, in order of arrival. At most one per peer.
+#[derive(Debug, Default)]
+pub(crate) struct DeferredDigests(VecDeque<(OriginIndex, Digest)>);
+
+impl DeferredDigests {
+    /// Queues the `digest` of `peer`, in place of its previous one.
+    pub(crate) fn push(&mut self, peer: OriginIndex, digest: Digest) {
+        match self.0.iter_mut().find(|(queued, _)| *queued == peer) {
+            Some((_, previous)) => *previous = digest,
+            None => self.0.push_back((peer, digest)),
+        }
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<(OriginIndex, Digest)> {
+        self.0.pop_front()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

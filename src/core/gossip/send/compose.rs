@@ -1,0 +1,239 @@
+//! Cutting stretches of a log into deltas, and packing deltas into frames.
+
+use std::collections::HashMap;
+
+use smallvec::SmallVec;
+
+use crate::gossip::codec;
+use crate::gossip::codec::{Delta, DeltaRow, Grant, Interval, Version};
+use crate::gossip::log::held::HeldLog;
+use crate::gossip::log::version_log::{LogEntry, OriginIndex};
+use crate::gossip::rows::origin::{OWN, Origin};
+use crate::gossip::status::Parts;
+use crate::replica::ReplicaId;
+use crate::table::RowView;
+use weir_rules::UnixMillis;
+
+/// A delta, and the bytes that it takes in a frame at most.
+#[derive(Debug)]
+pub(crate) struct Composed {
+    pub(crate) delta: Delta,
+    pub(crate) bytes: usize,
+}
+
+/// Cuts one stretch of one log into deltas.
+pub(crate) struct Composer<'a> {
+    parts: Parts<'a>,
+    owner: OriginIndex,
+    owner_id: &'a ReplicaId,
+    log: &'a HeldLog,
+    /// Bytes for the rows of a delta, and around them.
+    room: usize,
+    overhead: usize,
+    /// What is left of the stretch.
+    after: Version,
+    to: Version,
+    /// The delta that is being filled: its rows, which of them stands where, and their groups.
+    rows: Vec<DeltaRow>,
+    places: HashMap<(u32, OriginIndex), usize>,
+    groups: SmallVec<[(OriginIndex, u64, UnixMillis); 8]>,
+    bytes: usize,
+    composed: Vec<Composed>,
+}
+
+impl<'a> Composer<'a> {
+    /// For the log of `owner`; a frame has `room` bytes for deltas. `None` where that replica is not known.
+    pub(crate) fn new(parts: Parts<'a>, owner: OriginIndex, room: usize) -> Option<Self> {
+        let owner_id = parts.origins.get(owner)?.id();
+        let overhead = codec::delta_bytes(owner_id);
+        Some(Self {
+            parts,
+            owner,
+            owner_id,
+            log: parts.logs.of(owner),
+            room: room.saturating_sub(overhead),
+            overhead,
+            after: 0,
+            to: 0,
+            rows: Vec::new(),
+            places: HashMap::new(),
+            groups: SmallVec::new(),
+            bytes: 0,
+            composed: Vec::new(),
+        })
+    }
+
+    /// Returns `interval` as at most `most` deltas that fit a frame each.
+    ///
+    /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted.
+    /// The position of an evicted row is empty.
+    pub(crate) fn compose(mut self, interval: Interval, most: usize) -> Vec<Composed> {
+        (self.after, self.to) = (interval.after, interval.to);
+        self.run(most);
+        self.composed
+    }
+
+    fn run(&mut self, most: usize) {
+        let (log, parts) = (self.log, self.parts);
+        let end = self.to;
+        for entry in log.above(self.after).take_while(|entry| entry.version() <= end) {
+            let Some((row, state)) = parts.rows.at(entry) else {
+                continue;
+            };
+            let Some(view) = parts.counters.view(row) else {
+                continue;
+            };
+            let peer_count = state.peer(entry.subject()).map(|peer| peer.count());
+            let count = if entry.subject() == OWN {
+                view.published
+            } else {
+                peer_count.unwrap_or_default()
+            };
+            if count == 0 || self.moves_within(&entry, count) {
+                continue;
+            }
+            let grants = parts.transfers.grants_of(row, entry.subject());
+            if !self.fits(&entry, count, &grants, &view) {
+                self.close(entry.version() - 1);
+                if self.composed.len() >= most {
+                    return;
+                }
+            }
+            self.push(&entry, count, grants, &view);
+        }
+        self.close(end);
+    }
+
+    /// The row already stands in this delta at a place it has left since: it moves to this one.
+    fn moves_within(&mut self, entry: &LogEntry, count: u64) -> bool {
+        let Some(at) = self.places.get(&(entry.slot(), entry.subject())) else {
+            return false;
+        };
+        let Some(row) = self.rows.get_mut(*at) else {
+            return false;
+        };
+        (row.version, row.count) = (entry.version(), count);
+        true
+    }
+
+    fn group(entry: &LogEntry, view: &RowView) -> (OriginIndex, u64, UnixMillis) {
+        (entry.subject(), view.key.rule.0, view.key.window.start)
+    }
+
+    fn subject(&self, entry: &LogEntry) -> Option<&'a ReplicaId> {
+        if entry.subject() == self.owner {
+            None
+        } else {
+            self.parts.origins.get(entry.subject()).map(Origin::id)
+        }
+    }
+
+    fn cost(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
+        // A row may move to a later place of its delta, so it is charged at the last.
+        let row = codec::row_bytes(self.to - self.after, count) + codec::grants_bytes(grants);
+        let is_known = self.groups.contains(&Self::group(entry, view));
+        if is_known {
+            row
+        } else {
+            row + codec::group_bytes(self.subject(entry))
+        }
+    }
+
+    fn fits(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> bool {
+        self.rows.is_empty() || self.bytes + self.cost(entry, count, grants, view) <= self.room
+    }
+
+    fn push(&mut self, entry: &LogEntry, count: u64, grants: Vec<Grant>, view: &RowView) {
+        self.bytes += self.cost(entry, count, &grants, view);
+        let group = Self::group(entry, view);
+        if !self.groups.contains(&group) {
+            self.groups.push(group);
+        }
+        self.places
+            .insert((entry.slot(), entry.subject()), self.rows.len());
+        let subject = self.subject(entry).cloned();
+        self.rows.push(DeltaRow {
+            version: entry.version(),
+            subject,
+            key: view.key,
+            count,
+            grants,
+        });
+    }
+
+    /// Ends the current delta at `to`.
+    fn close(&mut self, to: Version) {
+        if to <= self.after {
+            return;
+        }
+        let mut rows = std::mem::take(&mut self.rows);
+        rows.sort_by_key(|row| row.version);
+        let interval = Interval {
+            after: self.after,
+            to,
+        };
+        let delta = Delta {
+            log: self.owner_id.clone(),
+            interval,
+            complete_at: self.log.complete_at(self.after, to),
+            paused: false,
+            rows,
+        };
+        self.composed.push(Composed {
+            delta,
+            bytes: self.overhead + self.bytes,
+        });
+        self.after = to;
+        self.places.clear();
+        self.groups.clear();
+        self.bytes = 0;
+    }
+}
+
+/// Deltas packed into frames: in version 1 one a frame, later as many as fit.
+pub(crate) struct Frames {
+    frames: Vec<Vec<Delta>>,
+    room: usize,
+    left: usize,
+    packs: bool,
+}
+
+impl Frames {
+    /// Frames in which deltas may take `room` bytes.
+    pub(crate) fn new(room: usize, frame_version: u8) -> Self {
+        Self {
+            frames: Vec::new(),
+            room,
+            left: 0,
+            packs: frame_version > 1,
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.frames.len()
+    }
+
+    pub(crate) fn push(&mut self, composed: Composed) {
+        let Composed { delta, bytes } = composed;
+        match self
+            .frames
+            .last_mut()
+            .filter(|_| self.packs && bytes <= self.left)
+        {
+            Some(frame) => frame.push(delta),
+            None => {
+                self.frames.push(vec![delta]);
+                self.left = self.room;
+            }
+        }
+        self.left = self.left.saturating_sub(bytes);
+    }
+
+    /// All frames; the last says that there `is_more`.
+    pub(crate) fn done(mut self, is_more: bool) -> Vec<Vec<Delta>> {
+        if let Some(last) = self.frames.last_mut().and_then(|frame| frame.last_mut()) {
+            last.paused = is_more;
+        }
+        self.frames
+    }
+}

@@ -1,0 +1,281 @@
+//! Frames that wait to be sent: in the version that every live peer understands, none larger than a datagram may be.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::pacer::Pacer;
+use crate::gossip::codec;
+use crate::gossip::codec::{
+    Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest, FRAME_VERSION,
+    FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseMessage, Transfer,
+};
+use crate::gossip::config::ReplicationConfig;
+use crate::replica::ReplicaId;
+use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
+
+/// Most frames that wait: the push of 1.6 million rows. Further frames are dropped, and repair makes up for them.
+const FRAMES_MAX: usize = 1 << 15;
+/// Above this many, no digest or repair is added. Both are repeated anyway, and would delay lease messages.
+const FRAMES_FOR_REPAIR_MAX: usize = 1 << 12;
+
+/// One datagram to send: the same frame to every address in `to`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transmit {
+    /// Where to: advertised addresses of replicas.
+    pub to: Arc<[SocketAddr]>,
+    /// The frame, not yet sealed.
+    pub payload: Vec<u8>,
+}
+
+/// The lease messages for one peer.
+#[derive(Debug, Default)]
+pub(crate) struct LeaseBatch {
+    pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
+    pub(crate) echo: Option<u64>,
+    pub(crate) wants_echo: bool,
+    pub(crate) condition: Condition,
+    pub(crate) layout: Layout,
+    /// The probe fills a datagram.
+    pub(crate) is_padded: bool,
+}
+
+/// The frames that wait to be sent.
+pub(crate) struct Outbox {
+    me: ReplicaId,
+    frame_version: u8,
+    room: usize,
+    frames: VecDeque<Transmit>,
+    repair_pacer: Pacer,
+    repairs: u64,
+    digests: u64,
+    /// Frames dropped since [`Outbox::take_dropped`].
+    dropped: u64,
+}
+
+impl Outbox {
+    pub(crate) fn new(me: ReplicaId, config: &ReplicationConfig) -> Self {
+        let repairs_a_second = config.repair_frames_per_second;
+        let frame_time = Duration::from_secs(1) / repairs_a_second.max(1);
+        Self {
+            frame_version: FRAME_VERSION,
+            room: config.frame_bytes_max.saturating_sub(codec::frame_bytes(&me)),
+            frames: VecDeque::new(),
+            repair_pacer: Pacer::new(frame_time, repairs_a_second / 10),
+            repairs: 0,
+            digests: 0,
+            dropped: 0,
+            me,
+        }
+    }
+
+    /// Speaks `version` from here on; outside of what this node speaks, the nearest that it does.
+    pub(crate) fn set_frame_version(&mut self, version: u8) {
+        self.frame_version = version.clamp(FRAME_VERSION_MIN, FRAME_VERSION);
+    }
+
+    /// The version that is spoken.
+    pub(crate) fn frame_version(&self) -> u8 {
+        self.frame_version
+    }
+
+    /// Whether frames of this version can move rights.
+    pub(crate) fn can_move_rights(&self) -> bool {
+        self.frame_version >= FRAME_VERSION_RIGHTS
+    }
+
+    /// Bytes that deltas or transfers of one frame may take.
+    pub(crate) fn room(&self) -> usize {
+        self.room
+    }
+
+    /// The next frame to send.
+    pub(crate) fn next(&mut self) -> Option<Transmit> {
+        self.frames.pop_front()
+    }
+
+    /// Frames that wait.
+    pub(crate) fn len(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// Returns how many more frames can wait.
+    pub(crate) fn vacancies(&self) -> usize {
+        FRAMES_MAX - self.frames.len()
+    }
+
+    /// Returns how many frames were dropped since the last call.
+    pub(crate) fn take_dropped(&mut self) -> u64 {
+        std::mem::take(&mut self.dropped)
+    }
+
+    /// Returns when the rate limit of repairs allows the next reply.
+    pub(crate) fn repairs_ready_at(&self) -> Duration {
+        self.repair_pacer.ready_at()
+    }
+
+    /// Repairs and digests sent since start.
+    pub(crate) fn repairs_and_digests(&self) -> (u64, u64) {
+        (self.repairs, self.digests)
+    }
+
+    /// Pushes `delta` to everybody in `to`.
+    pub(crate) fn push_delta(&mut self, delta: Delta, to: &Arc<[SocketAddr]>, now: Now) {
+        self.send(Body::Deltas(vec![delta]), Arc::clone(to), now);
+    }
+
+    /// Sends a whole reply to a digest. The caller waits for [`Outbox::repairs_ready_at`].
+    pub(crate) fn send_repairs(&mut self, frames: Vec<Vec<Delta>>, to: SocketAddr, now: Now) {
+        let to: Arc<[_]> = Arc::from([to]);
+        for deltas in frames {
+            self.repair_pacer.charge(now.monotonic);
+            self.repairs += u64::from(self.send_for_repair(Body::Deltas(deltas), &to, now));
+        }
+    }
+
+    /// Sends the pages of a digest.
+    pub(crate) fn send_digest(&mut self, pages: &[Digest], to: SocketAddr, now: Now) {
+        let to: Arc<[_]> = Arc::from([to]);
+        for page in pages {
+            self.digests += u64::from(self.send_for_repair(Body::Digest(page.clone()), &to, now));
+        }
+    }
+
+    fn send_for_repair(&mut self, body: Body, to: &Arc<[SocketAddr]>, now: Now) -> bool {
+        let has_room = self.frames.len() < FRAMES_FOR_REPAIR_MAX;
+        if has_room {
+            self.send(body, Arc::clone(to), now);
+        }
+        has_room
+    }
+
+    /// Sends asks for rights and answers, as many a frame as fit.
+    pub(crate) fn send_transfers(&mut self, transfers: Vec<Transfer>, to: SocketAddr, now: Now) {
+        let to: Arc<[_]> = Arc::from([to]);
+        let mut frame = Vec::new();
+        let mut bytes = 0;
+        for transfer in transfers {
+            let more = codec::transfer_bytes(&transfer);
+            if bytes + more > self.room && !frame.is_empty() {
+                let full = std::mem::take(&mut frame);
+                self.send(Body::Transfers(full), Arc::clone(&to), now);
+                bytes = 0;
+            }
+            bytes += more;
+            frame.push(transfer);
+        }
+        self.send(Body::Transfers(frame), to, now);
+    }
+
+    /// Sends what is confirmed, and what is to be, as many a frame as fit.
+    pub(crate) fn send_confirmations(&mut self, confirmations: &[Confirmation], to: SocketAddr, now: Now) {
+        let to: Arc<[_]> = Arc::from([to]);
+        for part in confirmations.chunks((self.room / CONFIRMATION_BYTES_MAX).max(1)) {
+            let payload = codec::encode_confirmations(&ConfirmationFrame {
+                sender: self.me.clone(),
+                sent_at: now.wall,
+                confirmations: part.to_vec(),
+            });
+            self.enqueue(Arc::clone(&to), payload);
+        }
+    }
+
+    /// Sends lease messages in as few frames as possible. The first carries the timestamps, unless `probe` needs a padded
+    /// frame, which the path may drop.
+    pub(crate) fn send_leases(&mut self, batch: LeaseBatch, probe: Option<u64>, to: SocketAddr, now: Now) {
+        let room = self.room.saturating_sub(LEASE_HEADER_BYTES_MAX);
+        let to: Arc<[_]> = Arc::from([to]);
+        let mut frame = LeaseFrame {
+            sender: self.me.clone(),
+            sent_at: now.wall,
+            probe,
+            echo: None,
+            messages: Vec::new(),
+            condition: Some(batch.condition),
+            layout: batch.layout,
+            padding: if batch.is_padded { room } else { 0 },
+        };
+        let mut send = |frame: &mut LeaseFrame| {
+            if frame.probe.or(frame.echo).is_some() || !frame.messages.is_empty() {
+                let payload = codec::encode_leases(frame);
+                self.enqueue(Arc::clone(&to), payload);
+            }
+            (frame.probe, frame.echo, frame.padding) = (None, None, 0);
+            frame.messages.clear();
+        };
+        if batch.is_padded {
+            send(&mut frame);
+        }
+        frame.echo = batch.echo;
+        let mut bytes = 0;
+        for (row, message) in batch.messages {
+            let more = codec::lease_message_bytes(&row, message);
+            if bytes + more > room {
+                send(&mut frame);
+                bytes = 0;
+            }
+            bytes += more;
+            frame.messages.push((row, message));
+        }
+        send(&mut frame);
+    }
+
+    fn send(&mut self, body: Body, to: Arc<[SocketAddr]>, now: Now) {
+        if to.is_empty() {
+            return;
+        }
+        let frame = Frame {
+            sender: self.me.clone(),
+            sent_at: now.wall,
+            body,
+        };
+        // Whoever fills frames puts one delta into a frame of version 1.
+        if let Some(payload) = codec::encode_as(&frame, self.frame_version) {
+            self.enqueue(to, payload);
+        }
+    }
+
+    fn enqueue(&mut self, to: Arc<[SocketAddr]>, payload: Vec<u8>) {
+        if self.frames.len() < FRAMES_MAX {
+            self.frames.push_back(Transmit { to, payload });
+        } else {
+            self.dropped += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gossip::codec::Interval;
+    use crate::replica::Generation;
+    use weir_rules::UnixMillis;
+
+    #[test]
+    fn repair_yields_to_a_long_queue_and_frames_beyond_the_bound_are_counted() {
+        let me = ReplicaId {
+            node: "a".parse().unwrap(),
+            generation: Generation(1),
+        };
+        let mut outbox = Outbox::new(me.clone(), &ReplicationConfig::default());
+        let to = SocketAddr::from(([127, 0, 0, 1], 1));
+        let now = Now {
+            monotonic: Duration::ZERO,
+            wall: UnixMillis(0),
+        };
+        outbox.send_digest(&vec![Digest::default(); FRAMES_FOR_REPAIR_MAX + 1], to, now);
+        assert_eq!(outbox.len(), FRAMES_FOR_REPAIR_MAX);
+        let delta = Delta {
+            log: me,
+            interval: Interval { after: 0, to: 1 },
+            complete_at: 1,
+            paused: false,
+            rows: Vec::new(),
+        };
+        for _ in 0..=outbox.vacancies() {
+            outbox.push_delta(delta.clone(), &Arc::from([to]), now);
+        }
+        assert_eq!((outbox.len(), outbox.take_dropped()), (FRAMES_MAX, 1));
+    }
+}

@@ -1,0 +1,309 @@
+//! What of the rows outlives the process: taking them out for a snapshot, and taking them in again.
+//!
+//! A snapshot says what replicas counted until it was written, this one and those that it had heard. That is true for
+//! ever, and merging takes the maximum, so it may be read in at any later time, by anybody, however often. It gives no
+//! rights: those of a replica died with it, or went to its heir.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::codec::DeltaRow;
+use super::log::version_log::OriginIndex;
+use super::status::Parts;
+use crate::replica::ReplicaId;
+use crate::table::RowRef;
+use weir_rules::{RuleId, UnixMillis};
+
+/// So long after the start, whoever else holds a row has said so, and the rest is this node's to tell.
+const SETTLED_AFTER: Duration = Duration::from_secs(5);
+
+/// Restored rows told at each tick: at the default tick 20,000 a second, a megabyte a second to each peer.
+const TOLD_MAX: usize = 2_000;
+
+/// See [`super::Replication::kept_rows`].
+pub(crate) fn kept_rows(
+    parts: Parts<'_>,
+    from: u32,
+    slots: u32,
+    length: Duration,
+    now: UnixMillis,
+) -> (Vec<DeltaRow>, Option<u32>) {
+    let mut kept = Vec::new();
+    let next = parts.counters.for_live_in(from, slots, |row, view| {
+        let window = view.key.window;
+        let is_short = Duration::from_millis(window.end.0 - window.start.0) < length;
+        // The rows of a client that was reset are found through its resets.
+        let is_reported = || parts.counters.is_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
+        if view.until <= now || is_short && !(view.until > window.end && is_reported()) {
+            return;
+        }
+        let is_untold = !view.replicated && view.published == 0;
+        for (subject, count) in parts.counts(row) {
+            let is_own = subject == *parts.origins.me();
+            let index = parts.origins.index_of(&subject);
+            kept.push(DeltaRow {
+                version: 0,
+                subject: (!(is_own && is_untold)).then_some(subject),
+                key: view.key,
+                count,
+                grants: index.map_or_else(Vec::new, |index| parts.transfers.grants_of(row, index)),
+            });
+        }
+    });
+    (kept, next)
+}
+
+/// Rows of a former life that no peer has told of in this one, with the counts that were restored.
+#[derive(Debug, Default)]
+pub(crate) struct Restored {
+    counts: HashMap<(RowRef, OriginIndex), u64>,
+}
+
+impl Restored {
+    /// Whether everything was told, or nothing was restored.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.counts.is_empty()
+    }
+
+    /// `count` of `subject` was restored, and was news.
+    pub(crate) fn note(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
+        self.counts.insert((row, subject), count);
+    }
+
+    /// A peer tells of `count`: what was restored of the row need not be told again.
+    pub(crate) fn note_told(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
+        if self.counts.is_empty() {
+            return;
+        }
+        let restored = self.counts.get(&(row, subject));
+        if restored.is_some_and(|restored| *restored <= count) {
+            self.counts.remove(&(row, subject));
+        }
+    }
+
+    /// Some of what nobody has told of once every peer that could has had the time. All of it, at once, where this
+    /// node `leaves`.
+    pub(crate) fn take_untold(
+        &mut self,
+        is_caught_up: bool,
+        leaves: bool,
+        now: Duration,
+    ) -> Vec<(RowRef, OriginIndex)> {
+        let is_settled = now >= SETTLED_AFTER && is_caught_up;
+        let most = match (leaves, is_settled) {
+            (true, _) => usize::MAX,
+            (false, true) => TOLD_MAX,
+            (false, false) => 0,
+        };
+        let untold: Vec<_> = self.counts.keys().take(most).copied().collect();
+        for told in &untold {
+            self.counts.remove(told);
+        }
+        untold
+    }
+}
+
+/// Orders rows so that those which share a replica, a rule and a window stand together, as they are written.
+pub fn sort_kept(rows: &mut [DeltaRow]) {
+    let rank =
+        |row: &DeltaRow| -> (Option<ReplicaId>, _, _) { (row.subject.clone(), row.key.rule, row.key.window) };
+    rows.sort_by_cached_key(rank);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::decide::{Charge, Limiter, Outcome};
+    use crate::gossip::config::ReplicationConfig;
+    use crate::gossip::machine::Replication;
+    use crate::replica::Generation;
+    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, Significance, SyncMode};
+
+    const NOON: UnixMillis = UnixMillis(1_767_614_400_000);
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    struct Node {
+        limiter: Limiter,
+        core: Replication,
+        at: SocketAddr,
+    }
+
+    fn replica(node: usize, generation: u64) -> ReplicaId {
+        ReplicaId {
+            node: format!("n{node}").parse().unwrap(),
+            generation: Generation(generation),
+        }
+    }
+
+    fn start(node: usize, generation: u64, mode: SyncMode) -> Node {
+        start_with(Algorithm::Fixed, node, generation, mode)
+    }
+
+    fn start_with(algorithm: Algorithm, node: usize, generation: u64, mode: SyncMode) -> Node {
+        let windows = ["100/second", "6/day"].map(|text| text.parse().unwrap());
+        let mut rule = Rule::new("r", windows);
+        rule.options.algorithm = algorithm;
+        let limiter = Limiter::new(vec![rule], mode, Significance::default(), 1024);
+        let counters = Arc::clone(limiter.counters());
+        let config = ReplicationConfig {
+            significance: Significance {
+                epsilon_permille: 0,
+                ..Significance::default()
+            },
+            ..ReplicationConfig::default()
+        };
+        Node {
+            limiter,
+            core: Replication::new(replica(node, generation), counters, config, generation),
+            at: SocketAddr::from(([127, 0, 0, 1], 7000 + node as u16)),
+        }
+    }
+
+    fn now(seconds: u64) -> Now {
+        Now {
+            monotonic: Duration::from_secs(seconds),
+            wall: NOON.plus(Duration::from_secs(seconds)),
+        }
+    }
+
+    fn admitted(node: &mut Node, seconds: u64) -> usize {
+        let charge = Charge {
+            rule: 0,
+            key: KeyHash(7),
+            hits: Hits::ONE,
+        };
+        let limiter = &node.limiter;
+        let asks = std::iter::repeat_with(|| limiter.check(&[charge], now(seconds).wall).outcome);
+        let count = asks
+            .take(50)
+            .filter(|outcome| *outcome == Outcome::Admitted)
+            .count();
+        node.core.handle_local_change(now(seconds));
+        count
+    }
+
+    /// All know each other, and exchange what they have for `rounds` rounds of a second from `from` on.
+    fn talk(nodes: &mut [Node], from: u64, rounds: u64) {
+        let all: Vec<_> = nodes
+            .iter()
+            .map(|node| (node.core.me().clone(), node.at))
+            .collect();
+        for second in from..from + rounds {
+            for node in nodes.iter_mut() {
+                let others: Vec<_> = all.iter().filter(|(_, at)| *at != node.at).cloned().collect();
+                node.core.handle_membership(&others, now(second));
+                node.core.handle_timeout(now(second));
+            }
+            for _ in 0..20 {
+                let sent = nodes
+                    .iter_mut()
+                    .flat_map(|node| std::iter::from_fn(|| node.core.poll_transmit()));
+                for transmit in sent.collect::<Vec<_>>() {
+                    for node in nodes.iter_mut().filter(|node| transmit.to.contains(&node.at)) {
+                        node.core.handle_datagram(&transmit.payload, now(second)).unwrap();
+                    }
+                }
+            }
+        }
+    }
+
+    fn snapshot(node: &Node, seconds: u64) -> Vec<DeltaRow> {
+        let (mut rows, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let (some, then) = node.core.kept_rows(from, 100, HOUR, now(seconds).wall);
+            rows.extend(some);
+            next = then;
+        }
+        sort_kept(&mut rows);
+        rows
+    }
+
+    #[test]
+    fn a_quota_outlives_all_nodes_at_once_and_one_snapshot_is_enough_for_all() {
+        let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
+        talk(&mut nodes, 0, 3);
+        assert_eq!(admitted(&mut nodes[0], 3), 6);
+        talk(&mut nodes, 3, 2);
+        let rows = snapshot(&nodes[1], 5);
+        assert_eq!(rows.len(), 1, "seconds are not kept: {rows:?}");
+        assert_eq!((rows[0].subject.clone(), rows[0].count), (Some(replica(0, 1)), 6));
+        // Everybody starts anew; only one has a snapshot.
+        let mut nodes = [start(0, 2, SyncMode::Gossip), start(1, 2, SyncMode::Gossip)];
+        assert_eq!(nodes[1].core.restore(&rows, now(0)), 1);
+        assert_eq!(
+            nodes[1].core.restore(&rows, now(0)),
+            1,
+            "once more changes nothing"
+        );
+        assert_eq!(admitted(&mut nodes[1], 0), 0);
+        talk(&mut nodes, 0, 8);
+        assert!(!nodes[1].core.has_untold());
+        assert_eq!(admitted(&mut nodes[0], 8), 0);
+        assert_eq!(
+            nodes[0].core.stats().rows_adopted + nodes[1].core.stats().rows_adopted,
+            1
+        );
+    }
+
+    #[test]
+    fn what_peers_remember_by_themselves_is_not_told_again() {
+        let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
+        talk(&mut nodes, 0, 3);
+        assert_eq!(admitted(&mut nodes[0], 3), 6);
+        talk(&mut nodes, 3, 2);
+        let rows = snapshot(&nodes[0], 5);
+        nodes[0] = start(0, 2, SyncMode::Gossip);
+        nodes[0].core.restore(&rows, now(5));
+        talk(&mut nodes, 5, 8);
+        assert_eq!(
+            (nodes[0].core.has_untold(), nodes[0].core.stats().rows_adopted),
+            (false, 0)
+        );
+        assert_eq!(admitted(&mut nodes[0], 13), 0);
+    }
+
+    #[test]
+    fn in_local_mode_a_node_goes_on_with_its_own_count() {
+        let mut node = start(0, 1, SyncMode::Local);
+        assert_eq!(admitted(&mut node, 0), 6);
+        let rows = snapshot(&node, 1);
+        assert_eq!(rows[0].subject, None);
+        let mut again = start(0, 2, SyncMode::Local);
+        assert_eq!(again.core.restore(&rows, now(1)), 1);
+        assert_eq!(admitted(&mut again, 1), 0);
+    }
+
+    #[test]
+    fn what_a_sliding_window_carries_over_outlives_the_nodes_too() {
+        let start = |generation| start_with(Algorithm::Sliding, 0, generation, SyncMode::Gossip);
+        let mut node = start(1);
+        assert_eq!(admitted(&mut node, 0), 6);
+        // A quarter of the next day has passed: three quarters of the last day's six hits count, rounded up.
+        let next_morning = 18 * 3_600;
+        let rows = snapshot(&node, next_morning);
+        let mut again = start(2);
+        assert_eq!(again.core.restore(&rows, now(next_morning)), 1);
+        assert_eq!(admitted(&mut again, next_morning), 1);
+        assert_eq!(snapshot(&again, 3 * 86_400), []);
+    }
+
+    #[test]
+    fn what_is_over_or_far_ahead_is_left_out() {
+        let mut node = start(0, 1, SyncMode::Gossip);
+        admitted(&mut node, 0);
+        let rows = snapshot(&node, 0);
+        let day = 86_400;
+        assert_eq!(snapshot(&node, day), []);
+        for seconds in [day, day * 9] {
+            assert_eq!(start(0, 2, SyncMode::Gossip).core.restore(&rows, now(seconds)), 0);
+        }
+        let before = Now {
+            wall: UnixMillis(NOON.0 - day * 1_000),
+            ..now(0)
+        };
+        assert_eq!(start(0, 2, SyncMode::Gossip).core.restore(&rows, before), 0);
+    }
+}

@@ -1,0 +1,211 @@
+//! What a core shows of itself, to operators and to those who judge it.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::codec::Version;
+use super::log::held::HeldLogs;
+use super::log::version_log::OriginIndex;
+use super::rows::origin::{OWN, Origin, Origins};
+use super::rows::store::RowStore;
+use crate::bounded::transfer::Transfers;
+use crate::replica::ReplicaId;
+use crate::table::{Counters, RowRef};
+use weir_rules::Now;
+
+/// What one peer looks like from here.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PeerStatus {
+    /// The peer.
+    pub replica: ReplicaId,
+    /// Where it is reached; `None` once membership says it is dead.
+    pub address: Option<SocketAddr>,
+    /// Membership says it is alive.
+    pub live: bool,
+    /// Time since the last frame from it; `None` if there was none.
+    pub last_heard: Option<Duration>,
+    /// Estimated offset of its wall clock against ours, in milliseconds (positive: its clock is ahead).
+    pub clock_offset_ms: Option<i64>,
+    /// Rows that carry a count of it.
+    pub rows: usize,
+    /// Rows of it that were refused: table full, or a window outside the tolerated skew.
+    pub refused: u64,
+    /// Up to where its log is held.
+    pub held: Version,
+    /// Up to where it says it holds our log.
+    pub acknowledged: Version,
+    /// Changes of ours beyond that.
+    pub unacknowledged: u64,
+}
+
+/// Totals since start, for metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicationStats {
+    /// Frames handled.
+    pub frames_received: u64,
+    /// Frames refused by the decoder or by a bound.
+    pub frames_refused: u64,
+    /// Rows merged that raised a count.
+    pub rows_merged: u64,
+    /// Rows refused: table full, or a window outside the tolerated skew.
+    pub rows_refused: u64,
+    /// Rows given a version and pushed.
+    pub rows_released: u64,
+    /// Rows of dead replicas that were put into our own log, because nobody else may pass them on.
+    pub rows_adopted: u64,
+    /// Pushes made because a row was due.
+    pub pushes_due: u64,
+    /// Pushes made by the tick.
+    pub pushes_tick: u64,
+    /// Frames sent to repair what a peer lacked.
+    pub repairs: u64,
+    /// Digests sent.
+    pub digests: u64,
+    /// Rows held now, of all replicas.
+    pub rows: u64,
+    /// The version of the frames sent: the newest that every live peer takes in.
+    pub frame_version: u8,
+}
+
+/// What a replica claims to hold of one log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// Whose log.
+    pub log: ReplicaId,
+    /// Everything up to here is held; of our own log, the newest version given.
+    pub confirmed: Version,
+    /// Up to here it is passed on, whole, to whoever lacks it.
+    pub given: Version,
+    /// Rows stand in the log up to there.
+    pub has_places: bool,
+    /// The lowest version known to be lost here.
+    pub hole: Option<Version>,
+    /// Rows that carry a count of the log's owner.
+    pub rows: usize,
+}
+
+/// How much a core keeps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Kept {
+    /// Rows known.
+    pub rows: usize,
+    /// Windows that rows are listed under.
+    pub windows: usize,
+    /// Rows listed under a window, vacant places included.
+    pub listed: usize,
+    /// Replicas known, this one included.
+    pub origins: usize,
+    /// Of them, those of which a row carries a count, or in whose log one stands.
+    pub origins_with_rows: usize,
+    /// Entries of the longest version log.
+    pub log_entries: usize,
+    /// Rows of one log that wait beyond its claim, at most.
+    pub pending: usize,
+    /// Stretches of one log received beyond its claim, at most.
+    pub received: usize,
+    /// Rows without a place in a log, or that wait for one in ours.
+    pub unplaced: usize,
+    /// Rows that wait to be pushed.
+    pub unsent: usize,
+    /// Frames that wait to be sent.
+    pub outbox: usize,
+}
+
+/// The parts of a core, to be read.
+#[derive(Clone, Copy)]
+pub(crate) struct Parts<'a> {
+    pub(crate) counters: &'a Counters,
+    pub(crate) rows: &'a RowStore,
+    pub(crate) origins: &'a Origins,
+    pub(crate) logs: &'a HeldLogs,
+    pub(crate) transfers: &'a Transfers,
+}
+
+impl Parts<'_> {
+    /// The peers among `replicas` as seen from here, live first.
+    pub(crate) fn peers(self, replicas: impl Iterator<Item = OriginIndex>, now: Now) -> Vec<PeerStatus> {
+        let top = self.logs.of(OWN).held();
+        let peer = |(index, origin): (OriginIndex, &Origin)| PeerStatus {
+            replica: origin.id().clone(),
+            address: origin.address(),
+            live: origin.is_live(),
+            last_heard: origin.last_heard().map(|at| now.monotonic.saturating_sub(at)),
+            clock_offset_ms: origin.clock_offset_ms(),
+            rows: origin.rows(),
+            refused: origin.refused(),
+            held: self.logs.of(index).held(),
+            acknowledged: origin.acknowledged(),
+            unacknowledged: top.saturating_sub(origin.acknowledged()),
+        };
+        let others = replicas.filter(|index| *index != OWN);
+        let others = others.filter_map(|index| Some((index, self.origins.get(index)?)));
+        let mut peers: Vec<_> = others.map(peer).collect();
+        peers.sort_by_key(|peer| !peer.live);
+        peers
+    }
+
+    /// The counts of `row` by replica: ours as counted so far, and each peer's as heard.
+    pub(crate) fn counts(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
+        let view = self.counters.view(row);
+        let own = view.map(|view| (self.origins.me().clone(), view.own));
+        let peers = self.rows.get(row).into_iter().flat_map(|state| state.peers());
+        let peers =
+            peers.filter_map(|peer| Some((self.origins.get(peer.origin())?.id().clone(), peer.count())));
+        own.into_iter()
+            .chain(peers)
+            .filter(|(_, count)| *count > 0)
+            .collect()
+    }
+
+    /// What each replica is known to have granted of `row`.
+    pub(crate) fn granted(self, row: RowRef) -> Vec<(ReplicaId, u64)> {
+        let granted = |(index, origin): (OriginIndex, &Origin)| {
+            let grants = self.transfers.grants_of(row, index);
+            let hits = grants.iter().map(|grant| grant.hits);
+            (origin.id().clone(), hits.fold(0, u64::saturating_add))
+        };
+        let all = self.origins.sorted().map(granted);
+        all.filter(|(_, hits)| *hits > 0).collect()
+    }
+
+    /// What this replica claims of every log, its own first.
+    pub(crate) fn claims(self) -> Vec<Claim> {
+        let claim = |(index, origin): (OriginIndex, &Origin)| {
+            let log = self.logs.of(index);
+            let given = log.relayed_whole(origin.is_live());
+            Claim {
+                log: origin.id().clone(),
+                confirmed: log.held(),
+                given,
+                has_places: log.has_places_up_to(given),
+                hole: log.hole_at(),
+                rows: origin.rows(),
+            }
+        };
+        let others = self.origins.sorted().filter(|(index, _)| *index != OWN);
+        let all = std::iter::once((OWN, self.origins.own())).chain(others);
+        all.map(claim).collect()
+    }
+
+    /// How much this replica keeps of rows, logs and other replicas.
+    pub(crate) fn kept(self) -> Kept {
+        let (windows, listed) = self.rows.listed();
+        let mut kept = Kept {
+            rows: self.rows.known(),
+            windows,
+            listed,
+            ..Kept::default()
+        };
+        for (index, origin) in self.origins.sorted() {
+            let log = self.logs.of(index).sizes();
+            kept.origins += 1;
+            let carries_rows = origin.rows() > 0 || self.logs.of(index).carries_rows();
+            kept.origins_with_rows += usize::from(carries_rows);
+            kept.log_entries = kept.log_entries.max(log.entries);
+            kept.pending = kept.pending.max(log.pending);
+            kept.received = kept.received.max(log.received);
+            kept.unplaced += log.loose;
+        }
+        kept
+    }
+}

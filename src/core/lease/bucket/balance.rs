@@ -1,0 +1,330 @@
+//! The size of a pool, and the arithmetic of a token bucket (docs/internals/adr/0067). Pure, in integers.
+//!
+//! Only final costs lower the level of a bucket. The tokens of a request that may still be refunded are held: they reduce the
+//! room, but not the level. The refill restores the level first, and then pays for the holds.
+
+use std::time::Duration;
+
+use crate::lease::pool::SAVED_FROM;
+use crate::lease::window::size;
+use crate::table::register::Level;
+use bincode::{Decode, Encode};
+use weir_rules::UnixMillis;
+
+/// Threads read the clock at slightly different times. A clock that is further behind was set back.
+const CLOCK_JITTER: Duration = Duration::from_secs(1);
+/// Timers fire late, and a full bucket discards its refill. Queued requests therefore keep the tokens of up to this long.
+const CATCH_UP_MILLIS: i128 = 50;
+/// The debt of a bucket is at most the refill of 31 days, which a register can record, or else one burst.
+const DEBT_MILLIS_MAX: i128 = 31 * 86_400_000;
+
+/// The parameters of a token bucket or a concurrency limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Shape {
+    /// The burst, or the number of slots.
+    pub(crate) capacity: u64,
+    /// Tokens per period; zero for slots.
+    pub(crate) rate: u64,
+    pub(crate) period_millis: u64,
+}
+
+impl Shape {
+    pub(crate) fn slots(capacity: u64) -> Self {
+        Self {
+            capacity,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_bucket(self) -> bool {
+        self.rate > 0
+    }
+
+    /// Returns the time in which an empty bucket fills.
+    pub(crate) fn fill_time(self) -> Duration {
+        self.refill_time(self.capacity)
+    }
+
+    pub(crate) fn refill_nanos(self, tokens: u64) -> u64 {
+        self.nanos_for(self.units(tokens))
+    }
+
+    pub(crate) fn refill_time(self, tokens: u64) -> Duration {
+        self.time_for(self.units(tokens))
+    }
+
+    /// Returns the final costs that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
+    pub(crate) fn significant(self) -> u64 {
+        (self.capacity / 8).max(1)
+    }
+
+    /// A balance is kept in units of which a token has `period_millis`, so that each millisecond adds exactly `rate`.
+    fn units(self, tokens: u64) -> i128 {
+        i128::from(tokens) * i128::from(self.period_millis)
+    }
+
+    fn refill(self, millis: u64) -> i128 {
+        i128::from(millis) * i128::from(self.rate)
+    }
+
+    fn units_in(self, nanos: u64) -> i128 {
+        self.refill(nanos) / 1_000_000
+    }
+
+    /// Rounds down.
+    fn nanos_for(self, units: i128) -> u64 {
+        u64::try_from(units.max(0) * 1_000_000 / i128::from(self.rate.max(1))).unwrap_or(u64::MAX)
+    }
+
+    fn time_for(self, units: i128) -> Duration {
+        let millis = units.max(0).cast_unsigned().div_ceil(self.rate.max(1).into());
+        Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
+    }
+}
+
+/// The tokens that a bucket lacks. The default is a full bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Balance {
+    /// By final costs. Negative while queued requests have yet to take tokens that were due to them.
+    missing: i128,
+    /// The part of the open holds that the refill has not paid for.
+    held: i128,
+    at: UnixMillis,
+    /// The replicated level as it was last read or written.
+    pub(crate) saved: Level,
+    /// A reset, a new shape or the refund of a final cost has made the replicated level obsolete.
+    pub(crate) needs_epoch: bool,
+}
+
+impl Balance {
+    /// Refills the bucket. Requests that cost `queued` in all have waited in a queue since the last refill.
+    pub(crate) fn refill(&mut self, shape: Shape, queued: u64, now: UnixMillis) {
+        self.missing -= shape.refill(now.0.saturating_sub(self.at.0));
+        if self.missing < 0 {
+            let paid = self.held.min(-self.missing);
+            let overflow = shape.units(queued).min(CATCH_UP_MILLIS * i128::from(shape.rate));
+            (self.held, self.missing) = (self.held - paid, (self.missing + paid).max(-overflow));
+        }
+        if now > self.at || self.at.since(now) > CLOCK_JITTER {
+            self.at = now;
+        }
+    }
+
+    /// Like [`Balance::refill`], for a time that may precede the last one by any amount.
+    pub(crate) fn refill_until(&mut self, shape: Shape, queued: u64, then: UnixMillis) {
+        self.refill(shape, queued, then.max(self.at));
+    }
+
+    pub(crate) fn hold(&mut self, shape: Shape, tokens: u64) {
+        self.held += shape.units(tokens);
+    }
+
+    /// Makes held `tokens` final, which leaves the room unchanged.
+    pub(crate) fn commit(&mut self, shape: Shape, tokens: u64) {
+        let unpaid = self.held.min(shape.units(tokens));
+        self.held -= unpaid;
+        self.add_missing(shape, unpaid);
+    }
+
+    /// Refunds all holds except for the `open` ones. A hold that the refill has paid for returns nothing, or it would add to the burst.
+    pub(crate) fn keep_holds(&mut self, shape: Shape, open: u64) {
+        self.held = self.held.min(shape.units(open));
+    }
+
+    /// Takes `tokens` without a hold, even if the bucket lacks them. If negative, returns final tokens.
+    pub(crate) fn charge(&mut self, shape: Shape, tokens: i64) {
+        let units = shape.units(tokens.unsigned_abs());
+        if tokens < 0 {
+            (self.missing, self.needs_epoch) = ((self.missing - units).max(self.missing.min(0)), true);
+        } else {
+            self.add_missing(shape, units);
+        }
+    }
+
+    fn add_missing(&mut self, shape: Shape, units: i128) {
+        let burst = shape.units(shape.capacity);
+        let debt_max = burst.max(DEBT_MILLIS_MAX * i128::from(shape.rate));
+        self.missing = (self.missing + units).min(burst + debt_max);
+    }
+
+    /// Applies the replicated `level`: a later epoch replaces this one, and within an epoch the emptier bucket wins.
+    pub(crate) fn merge(&mut self, shape: Shape, level: Level) {
+        // An epoch is forgotten when its row expires.
+        self.saved.epoch = self.saved.epoch.min(level.epoch);
+        if level > self.saved {
+            let missing = shape.refill(level.full_at.0.saturating_sub(self.at.0));
+            if level.epoch > self.saved.epoch || missing > self.missing.max(0) {
+                self.missing = missing;
+            }
+            self.saved = level;
+        }
+    }
+
+    /// Lowers the level to that of a holder, which is full in `nanos`, without its tokens that are still `uncharged`.
+    pub(crate) fn lower_to(&mut self, shape: Shape, nanos: u64, uncharged: u64, now: UnixMillis) {
+        let missing = shape.units_in(nanos) - shape.units(uncharged);
+        // The holder may not know of an epoch that has just begun.
+        if missing > 0 && now > UnixMillis(self.saved.epoch).plus(SAVED_FROM) {
+            let since = shape.refill(now.0.saturating_sub(self.at.0));
+            self.missing = self.missing.max(missing + since);
+        }
+    }
+
+    /// Replaces the level and the holds by those of the arbiter, each given as the nanoseconds of its refill.
+    pub(crate) fn replace(&mut self, shape: Shape, [missing, held]: [u64; 2], now: UnixMillis) {
+        (self.missing, self.held, self.at) = (shape.units_in(missing), shape.units_in(held), now);
+        self.needs_epoch = false;
+    }
+
+    /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.
+    pub(crate) fn to_nanos(self, shape: Shape, queued: u64) -> [u64; 2] {
+        [self.missing, self.held + shape.units(queued)].map(|units| shape.nanos_for(units))
+    }
+
+    /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
+    pub(crate) fn resize(&mut self, from: Shape, to: Shape) {
+        // At most 76 and 35 bits.
+        let convert =
+            |units: i128| units * i128::from(to.period_millis) / i128::from(from.period_millis.max(1));
+        let missing = convert(self.missing.max(0));
+        let debt = (missing - to.units(from.capacity)).max(0);
+        (self.missing, self.held, self.needs_epoch) = (0, convert(self.held), true);
+        self.add_missing(to, missing.min(to.units(to.capacity) + debt));
+    }
+
+    /// Forgets everything but the time.
+    pub(crate) fn clear(&mut self) {
+        *self = Self {
+            at: self.at,
+            ..Self::default()
+        };
+    }
+
+    pub(crate) fn without_holds(self) -> Self {
+        Self { held: 0, ..self }
+    }
+
+    pub(crate) fn full_at(self, shape: Shape) -> UnixMillis {
+        self.at.plus(shape.time_for(self.missing + self.held))
+    }
+
+    /// Returns the room in whole tokens.
+    pub(crate) fn tokens(self, shape: Shape) -> u64 {
+        let room = shape.units(shape.capacity) - self.missing - self.held;
+        u64::try_from(room / i128::from(shape.period_millis.max(1))).unwrap_or(0)
+    }
+
+    /// Returns whether the bucket has room for the implicit leases of all `nodes`, and is half full. Always true for slots.
+    pub(crate) fn has_plenty(self, shape: Shape, nodes: u64) -> bool {
+        let leases = shape.units(size::implicit(shape.capacity, nodes) * nodes);
+        let burst = shape.units(shape.capacity);
+        burst - self.missing - self.held >= leases.max(burst / 2)
+    }
+
+    /// Returns the time until requests that cost `tokens` in all can have been served.
+    pub(crate) fn wait_for(self, shape: Shape, tokens: u64) -> Duration {
+        shape.time_for(self.missing + self.held + shape.units(tokens) - shape.units(shape.capacity))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const SHAPE: Shape = Shape {
+        capacity: 10,
+        rate: 1,
+        period_millis: 1_000,
+    };
+
+    fn merged(levels: &[Level]) -> UnixMillis {
+        let mut balance = Balance::default();
+        let mut register = Level::default();
+        for level in levels {
+            register = register.max(*level);
+            balance.merge(SHAPE, register);
+        }
+        balance.full_at(SHAPE)
+    }
+
+    proptest! {
+        #[test]
+        fn a_bucket_has_the_tokens_exactly_when_it_says(
+            capacity in 1..1_000_u64, rate in 1..10_000_u64, period_millis in 100..100_000_u64,
+            spent in 0..3_000_i64, held in 0..1_000_u64, cost in 1..1_000_u64,
+        ) {
+            let (shape, cost) = (Shape { capacity, rate, period_millis }, cost.min(capacity));
+            let mut balance = Balance::default();
+            balance.charge(shape, spent);
+            balance.hold(shape, held);
+            let wait = u64::try_from(balance.wait_for(shape, cost).as_millis()).unwrap();
+            balance.refill(shape, 0, UnixMillis(wait.saturating_sub(1)));
+            prop_assert_eq!(balance.tokens(shape) >= cost, wait == 0);
+            balance.refill(shape, 0, UnixMillis(wait));
+            prop_assert!(balance.tokens(shape) >= cost);
+        }
+
+        #[test]
+        fn a_balance_ends_at_the_latest_level_whichever_it_reads_first(
+            levels in proptest::collection::vec((0..3_u64, 0..50_000_u64), 1..8).prop_shuffle(),
+        ) {
+            let level = |(epoch, full_at): &(u64, u64)| Level { epoch: *epoch, full_at: UnixMillis(*full_at) };
+            let latest = levels.iter().max().unwrap().1;
+            prop_assert_eq!(merged(&Vec::from_iter(levels.iter().map(level))), UnixMillis(latest));
+        }
+
+        /// The reference is a plain bucket that charges each request at its admission: its final cost for the upper bound, and its
+        /// whole hold for the lower one.
+        #[test]
+        fn the_room_is_between_that_of_the_final_costs_and_that_of_the_holds(
+            requests in proptest::collection::vec((0..3_000_u64, 1..6_u64, 0..30_000_u64, any::<bool>()), 1..60),
+        ) {
+            let (mut balance, mut now, mut open) = (Balance::default(), 0, Vec::<(u64, u64, bool)>::new());
+            let (mut by_costs, mut by_holds, mut level) = (0, 0, 0);
+            for (gap, hold, lasts, is_refunded) in requests {
+                now += gap;
+                open.sort_unstable();
+                while let Some(&(end, tokens, is_refunded)) = open.first().filter(|first| first.0 <= now) {
+                    open.remove(0);
+                    balance.refill(SHAPE, 0, UnixMillis(end));
+                    balance.commit(SHAPE, if is_refunded { 0 } else { tokens });
+                    balance.keep_holds(SHAPE, open.iter().map(|hold| hold.1).sum());
+                }
+                balance.refill(SHAPE, 0, UnixMillis(now));
+                let full_at = balance.full_at(SHAPE).0;
+                prop_assert!((by_costs..=by_holds.max(now)).contains(&full_at));
+                let earlier = std::mem::replace(&mut level, balance.without_holds().full_at(SHAPE).0);
+                prop_assert!(level >= earlier && !balance.needs_epoch);
+                if balance.tokens(SHAPE) >= hold {
+                    balance.hold(SHAPE, hold);
+                    open.push((now + lasts, hold, is_refunded));
+                    by_holds = by_holds.max(now) + hold * 1_000;
+                    by_costs = by_costs.max(now) + if is_refunded { 0 } else { hold * 1_000 };
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_neither_refills_nor_stops_the_bucket() {
+        let mut balance = Balance::default();
+        balance.refill(SHAPE, 0, UnixMillis(3_600_000));
+        balance.charge(SHAPE, 10);
+        for (now, tokens) in [(3_599_500, 0), (3_600_999, 0), (1_000, 0), (1_001, 1), (3_001, 3)] {
+            balance.refill(SHAPE, 0, UnixMillis(now));
+            assert_eq!(balance.tokens(SHAPE), tokens, "at {now}");
+        }
+    }
+
+    #[test]
+    fn a_smaller_burst_keeps_the_debt_and_adds_none() {
+        for (spent, wait) in [(1, 0), (10, 1), (25, 16)] {
+            let (mut balance, smaller) = (Balance::default(), Shape { capacity: 2, ..SHAPE });
+            balance.charge(SHAPE, spent);
+            balance.resize(SHAPE, smaller);
+            assert_eq!(balance.wait_for(smaller, 1).as_secs(), wait);
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The token bucket of a rule: its shape for each client, and the transfer of its levels when the rule changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::balance::Shape;
+use crate::clients::{ClientId, OverrideKind};
+use crate::lease::pool::{Pool, PoolKey, Sharing};
+use crate::table::Counters;
+use crate::table::register::Registers;
+use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
+
+/// Changed limits of clients are collected for this long, because each update reads all of them.
+const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The buckets of all rules, by ID.
+pub(crate) type Buckets = BTreeMap<RuleId, Bucket>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Bucket {
+    pub(crate) id: RuleId,
+    pub(crate) shape: Shape,
+    pub(crate) mode: SyncMode,
+    /// The rule's family ID, if clients can have limits of their own.
+    pub(crate) client_limits: Option<RuleId>,
+}
+
+/// The shapes of all buckets at one time, with the runtime limits of clients.
+///
+/// A register implies a number of tokens only together with a rate. Nodes apply a change at different times, so only the arbiter
+/// of a key converts its register, and uses it in these shapes whatever the holders report.
+#[derive(Default)]
+pub(crate) struct BucketShapes {
+    buckets: Arc<Buckets>,
+    clients: BTreeMap<PoolKey, Shape>,
+    /// The version of the clients' limits, and the first end of one.
+    version: u64,
+    expires_at: Option<UnixMillis>,
+    at: UnixMillis,
+}
+
+impl BucketShapes {
+    pub(crate) fn of(&self, key: PoolKey) -> Option<Shape> {
+        let usual = self.buckets.get(&key.rule)?.shape;
+        Some(self.clients.get(&key).copied().unwrap_or(usual))
+    }
+
+    /// Returns the shapes at `now`, if they may differ from these.
+    pub(crate) fn successor(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
+        let (store, new_buckets) = (
+            counters.client_store(),
+            counters.pools().buckets_after(&self.buckets),
+        );
+        let version = store.limits_version();
+        let has_other_clients = version != self.version || self.expires_at.is_some_and(|at| at <= now);
+        let is_recent = (self.at..self.at.plus(CLIENTS_INTERVAL)).contains(&now);
+        if new_buckets.is_none() && (!has_other_clients || is_recent) {
+            return None;
+        }
+        let buckets = new_buckets.unwrap_or_else(|| Arc::clone(&self.buckets));
+        let mut families: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for bucket in buckets.values() {
+            if let Some(family) = bucket.client_limits {
+                families.entry(family).or_default().push(*bucket);
+            }
+        }
+        let (mut clients, mut expires_at) = (BTreeMap::new(), None);
+        if !families.is_empty() {
+            store.for_each(OverrideKind::Limits, now, |record| {
+                for bucket in families.get(&record.client.family()).into_iter().flatten() {
+                    let mut limits = record.limits.0.iter();
+                    if let Some(shape) = limits.find_map(|limit| replacement(bucket.shape, limit)) {
+                        let (rule, key) = (bucket.id, record.client.key());
+                        clients.insert(PoolKey { rule, key }, shape);
+                        expires_at = expires_at.into_iter().chain([record.until()]).min();
+                    }
+                }
+            });
+        }
+        Some(Self {
+            buckets,
+            clients,
+            version,
+            expires_at,
+            at: now,
+        })
+    }
+
+    /// Returns whether a bucket has an ID that `former` lacks.
+    pub(crate) fn adds_to(&self, former: &Self) -> bool {
+        self.buckets.keys().any(|id| !former.buckets.contains_key(id))
+    }
+
+    /// Converts the levels of the buckets whose shape has changed since `former`, if this node `arbitrates` them or decides alone.
+    pub(crate) fn convert_levels(
+        &self,
+        former: &Self,
+        counters: &Counters,
+        arbitrates: impl Fn(KeyHash) -> bool,
+        now: UnixMillis,
+    ) {
+        let mut keys = BTreeSet::from_iter(self.clients.keys().chain(former.clients.keys()).copied());
+        for (&rule, bucket) in self.buckets.iter() {
+            if former
+                .buckets
+                .get(&rule)
+                .is_some_and(|previous| previous.shape != bucket.shape)
+            {
+                keys.extend(
+                    bucket
+                        .saved_keys(counters)
+                        .into_iter()
+                        .map(|key| PoolKey { rule, key }),
+                );
+            }
+        }
+        for key in keys {
+            let shapes = former.of(key).zip(self.of(key)).filter(|(from, to)| from != to);
+            let Some(((from, to), bucket)) = shapes.zip(self.buckets.get(&key.rule)) else {
+                continue;
+            };
+            let registers = Registers::of_pool(counters, key, bucket.mode);
+            let has_same_rule = former
+                .buckets
+                .get(&key.rule)
+                .is_some_and(|previous| previous.shape == bucket.shape);
+            if bucket.is_shared(counters) {
+                if arbitrates(key.key) {
+                    convert_level((registers, from), (registers, to), true, now);
+                }
+            } else if has_same_rule && registers.level(now).full_at > now {
+                // Only the client's limit has changed. Its next request may find no pool that knows the former shape.
+                let convert = |pool: &mut Pool, _| pool.convert(registers, [from, to], now);
+                counters.pools().with(key, Some((from, now)), convert);
+            }
+        }
+    }
+}
+
+impl Bucket {
+    /// Returns its shape with the runtime limit of the client `key`.
+    pub(crate) fn shape_of(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Shape {
+        client_shape(self.shape, self.client_limits, counters, key, now)
+    }
+
+    fn is_shared(self, counters: &Counters) -> bool {
+        counters.pools().is_shared(self.mode == SyncMode::Gossip)
+    }
+
+    /// Returns the keys that have a level register. Scans the counter table.
+    fn saved_keys(self, counters: &Counters) -> BTreeSet<KeyHash> {
+        let (levels, mut keys) = (self.id.companion(Companion::Level), BTreeSet::new());
+        counters.for_each_live(|_, view| keys.extend((view.key.rule == levels).then_some(view.key.key)));
+        keys
+    }
+
+    /// Takes over the levels of `previous`, the same bucket before a change of its rule. Every node copies them to a new ID.
+    /// Otherwise the arbiters convert those of a shared bucket.
+    pub(crate) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
+        if previous.id != self.id {
+            counters.pools().save_levels(previous, counters, now);
+        } else if previous.shape == self.shape || self.is_shared(counters) {
+            return;
+        }
+        // The levels that remain from an earlier use of this ID are times at a rate that no longer applies.
+        let is_obsolete = previous.id == self.id || counters.pools().replace_id(previous.id, self.id);
+        let mut keys = previous.saved_keys(counters);
+        if is_obsolete && previous.id != self.id {
+            keys.extend(self.saved_keys(counters));
+        }
+        for key in keys {
+            let [from, to] = [previous, self].map(|bucket| {
+                let registers = Registers::of_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
+                (registers, bucket.shape_of(counters, key, now))
+            });
+            convert_level(from, to, is_obsolete, now);
+            let pool = PoolKey { rule: self.id, key };
+            if previous.id != self.id && self.is_shared(counters) {
+                // A lease from an earlier use of this ID ignores the new level.
+                counters.pools().with(pool, None, |pool, _| pool.restart());
+            } else if previous.id != self.id {
+                // Without an arbiter, a later limit of the client converts only its pool.
+                let (registers, shape) = to;
+                counters.pools().with(pool, Some((shape, now)), |pool, _| {
+                    pool.update(shape, now);
+                    pool.load(registers, Sharing::default(), now);
+                });
+            }
+        }
+    }
+}
+
+/// Gives the bucket in `target` the missing tokens of the one in `source`. Under another ID, nodes that changed earlier may
+/// have used it already, so its level only falls unless it `is_obsolete` or has missed an epoch.
+fn convert_level(
+    (source, from): (Registers<'_>, Shape),
+    (target, to): (Registers<'_>, Shape),
+    is_obsolete: bool,
+    now: UnixMillis,
+) {
+    let (mut balance, saved) = (source.balance(from, now), target.level(now));
+    balance.resize(from, to);
+    balance.needs_epoch = is_obsolete || balance.saved.epoch > saved.epoch;
+    balance.saved = saved;
+    target.save(&mut balance, to, Duration::ZERO, now);
+}
+
+/// Returns the shape of a pool with the runtime limit that the client `key` of the rule `family` has.
+pub(crate) fn client_shape(
+    usual: Shape,
+    family: Option<RuleId>,
+    counters: &Counters,
+    key: KeyHash,
+    now: UnixMillis,
+) -> Shape {
+    let (store, client) = (
+        counters.client_store(),
+        family.map(|family| ClientId::new(family, key)),
+    );
+    let own = client.and_then(|client| store.find_limit(client, now, |limit| replacement(usual, limit)));
+    own.unwrap_or(usual)
+}
+
+/// Returns the shape of a client's `limit`, if that replaces the `usual` one.
+fn replacement(usual: Shape, limit: &WindowLimit) -> Option<Shape> {
+    match limit.kind() {
+        LimitKind::Bucket { burst } if usual.is_bucket() => {
+            Some(bucket_shape(*limit, burst)).filter(|shape| shape.period_millis == usual.period_millis)
+        }
+        LimitKind::Concurrency if !usual.is_bucket() => Some(Shape::slots(limit.limit.hits())),
+        _ => None,
+    }
+}
+
+/// Returns the ID of a rule's bucket. It depends on the `period`, which is the unit of the level.
+pub(crate) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
+    ids.of(&format!("rate/{period}"))
+}
+
+pub(crate) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {
+    Shape {
+        capacity: burst,
+        rate: rate.limit.hits(),
+        period_millis: u64::try_from(rate.period.nominal().as_millis()).unwrap_or(u64::MAX),
+    }
+}

@@ -1,0 +1,136 @@
+//! The conditions under which burst protection is degraded, for `weir status` and metrics.
+
+use std::time::Duration;
+
+use super::Leases;
+use super::peers::link::Link;
+use crate::gossip::codec::Condition;
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::Origins;
+use crate::table::Counters;
+use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
+
+/// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.
+const REPORTED_AFTER: Duration = Duration::from_secs(5);
+
+/// An incident stays in `weir status` for this long.
+const NOTICE: Duration = Duration::from_secs(60);
+
+/// An event after which a limit may have been exceeded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LeaseIncident {
+    /// A request was decided without the lease that it needed.
+    Timeout,
+    /// This node gave up its leases after a stall.
+    Stall,
+    /// This node read its peers' datagrams late.
+    Lag,
+    /// This node continued without a silent peer: it wrote off its leases, and replaced it as an arbiter.
+    Takeover(NodeId),
+}
+
+/// Returns the incidents that `weir status` shows at `now`.
+#[must_use]
+pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMillis) -> Vec<LeaseIncident> {
+    let incidents = [
+        counters
+            .last_lease_timeout()
+            .map(|at| (at, LeaseIncident::Timeout)),
+        health.last_stall.map(|at| (at, LeaseIncident::Stall)),
+        health.last_lag.map(|at| (at, LeaseIncident::Lag)),
+        health.last_takeover.clone(),
+    ];
+    let recent = incidents
+        .into_iter()
+        .flatten()
+        .filter(|(at, _)| now.since(*at) < NOTICE);
+    recent.map(|(_, incident)| incident).collect()
+}
+
+/// The state of burst protection on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeaseHealth {
+    /// One for each live peer, in the order of their ids.
+    pub links: Vec<LinkHealth>,
+    /// Lease requests sent since the start, retransmissions included.
+    pub requests: u64,
+    /// Recalls sent as an arbiter since the start.
+    pub recalls: u64,
+    pub(super) stalls: u64,
+    pub(super) last_stall: Option<UnixMillis>,
+    pub(super) lags: u64,
+    pub(super) last_lag: Option<UnixMillis>,
+    last_takeover: Option<(UnixMillis, LeaseIncident)>,
+}
+
+impl LeaseHealth {
+    /// Returns the stalls after which this node gave up its leases, since the start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stalls(&self) -> u64 {
+        self.stalls
+    }
+
+    /// Returns the end of the last such stall.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_stall(&self) -> Option<UnixMillis> {
+        self.last_stall
+    }
+
+    /// Returns the periods in which this node read its peers' datagrams late, since the start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lags(&self) -> u64 {
+        self.lags
+    }
+
+    /// Returns the end of the last such period.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_lag(&self) -> Option<UnixMillis> {
+        self.last_lag
+    }
+}
+
+impl Leases {
+    /// Records that `peer` has become a suspect. A peer that has stated a lag reports itself, or is leaving.
+    pub(super) fn note_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
+        let is_explained = self.peers.is_lagging()
+            || self
+                .peers
+                .link(peer)
+                .is_some_and(|link| link.condition() == Condition::Lagging);
+        if let Some(origin) = origins.get(peer).filter(|_| !is_explained) {
+            self.health.last_takeover = Some((now.wall, LeaseIncident::Takeover(origin.id().node.clone())));
+        }
+    }
+
+    pub(crate) fn health(&self, origins: &Origins, now: Now) -> LeaseHealth {
+        let links = origins.live().map(|(index, origin)| {
+            let link = self.peers.link(index);
+            let state = match link {
+                None => LinkState::Unsupported,
+                // A starved node drops datagrams on any network, and reports itself.
+                Some(link)
+                    if link
+                        .slow_at()
+                        .is_some_and(|at| now.monotonic < at + REPORTED_AFTER) =>
+                {
+                    LinkState::Healthy
+                }
+                Some(link) if link.suspected_for(now.monotonic) >= Some(REPORTED_AFTER) => {
+                    LinkState::Unreachable
+                }
+                Some(link) if link.drops_large() => LinkState::DropsLargeDatagrams,
+                Some(_) => LinkState::Healthy,
+            };
+            LinkHealth::new(origin.id().clone(), link.and_then(Link::round_trip), state)
+        });
+        LeaseHealth {
+            links: links.collect(),
+            ..self.health.clone()
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! The choice of the arbiter of each key. Pure.
+//!
+//! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates its keys. When an arbiter is suspected,
+//! declared dead or replaced, only its own keys move, and always to the same node. Nodes learn of these events at different
+//! times, so any other move would give a key two arbiters meanwhile.
+//!
+//! A change of the number of groups does move keys between running arbiters. Nodes therefore state their [`Layout`], and all use
+//! the greatest one, which changes on every node with the same announcement.
+
+use siphasher::sip::SipHasher13;
+
+use crate::gossip::codec::Layout;
+use crate::gossip::log::version_log::OriginIndex;
+use weir_rules::KeyHash;
+
+/// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
+/// does little more per key than every node does to merge its count: docs/internals/adr/0024.
+const NODES_PER_ARBITER: usize = 16;
+
+/// A node that is not suspected.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate {
+    pub(crate) node: OriginIndex,
+    /// The hash of its replica ID.
+    pub(crate) hash: u64,
+    pub(crate) is_ready: bool,
+}
+
+/// One node for each key. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Arbiters {
+    /// By group, each with its hash.
+    nodes: Vec<(OriginIndex, u64)>,
+    /// As in version 0.3.0, they are the first candidates, and share the keys by rendezvous hashing.
+    is_legacy: bool,
+}
+
+/// Returns the layout of a node that knows of this many `nodes`.
+pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> Layout {
+    Layout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
+}
+
+/// Returns the layout to use, given this node's and those that peers have `stated`. Version 0.3.0 follows only its own members,
+/// so a node that has such a peer does the same.
+pub(crate) fn common_layout(own: Layout, stated: impl Iterator<Item = Layout>) -> Layout {
+    if own.is_legacy() {
+        own
+    } else {
+        stated.fold(own, Layout::max)
+    }
+}
+
+impl Arbiters {
+    /// Chooses among the `candidates`, oldest first: ready ones before others, and then the members of a group.
+    pub(crate) fn choose(candidates: &[Candidate], layout: Layout) -> Self {
+        let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
+        let mut candidates = candidates.to_vec();
+        candidates.sort_by_key(|one| !one.is_ready);
+        let first = |group| {
+            candidates
+                .iter()
+                .min_by_key(|one| (!one.is_ready, group_of(one.hash, groups) != group))
+        };
+        let chosen = if is_legacy && groups > 1 {
+            Vec::from_iter(candidates.iter().take(groups))
+        } else {
+            (0..groups).filter_map(first).collect()
+        };
+        let nodes = chosen.iter().map(|one| (one.node, one.hash)).collect();
+        Self {
+            nodes,
+            is_legacy: is_legacy && groups > 1,
+        }
+    }
+
+    pub(crate) fn of(&self, key: KeyHash) -> Option<OriginIndex> {
+        let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
+        let chosen = match *self.nodes {
+            [ref only] => Some(only),
+            _ if self.is_legacy => self.nodes.iter().max_by_key(|(_, hash)| weight(*hash)),
+            _ => self.nodes.get(group_of(weight(0), self.nodes.len())),
+        };
+        chosen.map(|(node, _)| *node)
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = OriginIndex> {
+        self.nodes.iter().map(|(node, _)| *node)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+}
+
+/// Returns the group of `hash` by jump consistent hashing (Lamping and Veach, 2014), in integers. A further group takes an
+/// equal part from each of the others.
+fn group_of(mut hash: u64, groups: usize) -> usize {
+    let (mut group, mut next) = (0, 0_u64);
+    while next < groups as u64 {
+        group = next;
+        hash = hash.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
+        next = ((group + 1) << 31) / ((hash >> 33) + 1);
+    }
+    usize::try_from(group).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn candidates(hashes: &[u64]) -> Vec<Candidate> {
+        let candidate = |(index, hash): (u16, &u64)| Candidate {
+            node: OriginIndex(index),
+            hash: *hash,
+            is_ready: hash % 5 > 0,
+        };
+        (0..).zip(hashes).map(candidate).collect()
+    }
+
+    proptest! {
+        #[test]
+        fn a_failure_moves_only_the_keys_of_that_node(
+            hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
+        ) {
+            let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
+            let arbiter = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
+            all.retain(|candidate| candidate.node != OriginIndex(failed));
+            let next = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
+            prop_assert_eq!(next == arbiter, arbiter != Some(OriginIndex(failed)), "suspected");
+            if nodes % NODES_PER_ARBITER != 1 {
+                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false)).of(key), next, "dead");
+            }
+        }
+
+        #[test]
+        fn nodes_with_different_members_use_one_layout_unless_they_have_an_old_peer(
+            views in proptest::collection::vec((1..100_usize, proptest::bool::weighted(0.2)), 1..6),
+        ) {
+            let stated = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_of(*nodes, *has_legacy)));
+            let used = |own: &Layout| common_layout(*own, stated.iter().copied());
+            let (old, new): (Vec<&Layout>, Vec<_>) = stated.iter().partition(|own| own.is_legacy());
+            prop_assert!(old.iter().all(|own| used(own) == **own));
+            prop_assert!(new.iter().all(|own| used(own) == used(new[0]) && used(own).is_legacy() != old.is_empty()));
+        }
+
+        #[test]
+        fn with_old_nodes_the_oldest_share_the_keys_by_rendezvous_hashing(
+            hashes in proptest::collection::vec(any::<u64>(), 2..100), key: u128,
+        ) {
+            let mut all = candidates(&hashes);
+            for candidate in &mut all {
+                candidate.is_ready = true;
+            }
+            let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
+            let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
+            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true)).of(KeyHash(key)), expected);
+        }
+    }
+
+    #[test]
+    fn groups_have_equal_parts_of_the_keys() {
+        let all = candidates(&Vec::from_iter(
+            (0..64_u64).map(|index| SipHasher13::new().hash(&index.to_le_bytes())),
+        ));
+        let arbiters = Arbiters::choose(&all, layout_of(all.len(), false));
+        assert_eq!(arbiters.nodes().count(), 4);
+        for node in arbiters.nodes() {
+            let keys = (0..4_000).filter(|key| arbiters.of(KeyHash(*key)) == Some(node));
+            assert!((900..1_100).contains(&keys.count()));
+        }
+    }
+}

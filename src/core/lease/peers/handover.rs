@@ -1,0 +1,94 @@
+//! Stalls of this node, and changes of arbiters.
+//!
+//! A ledger is valid only while its node is the one arbiter of the key. A node therefore drops the ledgers of the keys that
+//! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
+
+use super::stall::{GossipStatus, Reaction};
+use crate::bounded::transfer::Known;
+use crate::gossip::codec::Condition;
+use crate::gossip::rows::origin::OWN;
+use crate::lease::{Leases, Support};
+use crate::table::Counters;
+use weir_rules::Now;
+
+impl Leases {
+    /// The gossip thread has read its socket, or a part of it.
+    pub(crate) fn handle_turn(&mut self, known: Known<'_>, mut status: GossipStatus, now: Now) -> Reaction {
+        // Peers ignore a node that they consider dead, which would serve alone like one side of a partition.
+        status.is_caught_up &= !self.stall.is_running() && self.peers.have_confirmed();
+        let was_lagging = self.stall.condition(now.monotonic) == Condition::Lagging;
+        let reaction = self.stall.handle_turn(status, || self.peers.settling_time(), now);
+        if self.support == Support::None {
+            return reaction;
+        }
+        if reaction.must_give_up_leases {
+            self.give_up_leases(known.counters, now);
+        }
+        let condition = self.stall.condition(now.monotonic);
+        if condition == Condition::Lagging {
+            self.health.lags += u64::from(!was_lagging);
+            self.health.last_lag = Some(now.wall);
+        }
+        // All peers then replace a departing node at once, and none waits for it.
+        let condition = if self.is_leaving {
+            Condition::Lagging
+        } else {
+            condition
+        };
+        let has_changed = self.peers.set_condition(condition, known.origins, now);
+        if has_changed && self.peers.is_lagging() {
+            // Arbiters now write off the unused leases of this node.
+            self.void_accounts(known.counters);
+            self.are_counts_due = true;
+        }
+        self.needs_review |= has_changed;
+        reaction
+    }
+
+    /// Returns whether a frame that is read now may have waited in the socket.
+    pub(crate) fn is_behind(&self, now: Now) -> bool {
+        self.stall.is_behind(now.monotonic)
+    }
+
+    /// Returns whether requests may use leases: not right after a stall.
+    pub(crate) fn are_usable(&self) -> bool {
+        self.stall.is_running()
+    }
+
+    /// Returns whether the arbiters need all counts at once, and resets that: they have changed, or this node has begun to lag.
+    pub(crate) fn take_counts_due(&mut self) -> bool {
+        std::mem::take(&mut self.are_counts_due)
+    }
+
+    pub(crate) fn handovers(&self) -> u64 {
+        self.handovers
+    }
+
+    /// Peers may have given this node's leases to others during a stall, and have used another arbiter.
+    fn give_up_leases(&mut self, counters: &Counters, now: Now) {
+        self.health.stalls += 1;
+        self.health.last_stall = Some(now.wall);
+        self.void_accounts(counters);
+        self.peers.announce_change(now);
+        self.ledgers.retain(|_| false);
+        self.give_up_pools(counters, now);
+        self.needs_review = true;
+    }
+
+    /// Applies a change of the arbiters, if there is one. Returns whether there is.
+    pub(crate) fn review_arbiters(&mut self, now: Now) -> bool {
+        let arbiters = self.peers.arbiters();
+        if *arbiters == self.arbiters {
+            return false;
+        }
+        if arbiters.nodes().any(|node| node == OWN) && !self.arbiters.is_empty() {
+            self.allocates_from = now.monotonic + self.peers.settling_time();
+        }
+        let is_handover = !self.arbiters.is_empty();
+        self.are_counts_due |= is_handover;
+        self.handovers += u64::from(is_handover);
+        self.arbiters.clone_from(arbiters);
+        self.ledgers.retain(|row| self.peers.arbiter(row.key) == OWN);
+        true
+    }
+}

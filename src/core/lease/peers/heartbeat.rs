@@ -1,0 +1,79 @@
+//! The heartbeat of the gossip thread, by which requests notice a stall of their node.
+//!
+//! During a stall, peers keep counting and write off the node's leases. Requests that find no recent heartbeat therefore wait
+//! until the gossip thread has caught up. Other requests pay one load and one comparison.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::time::Duration;
+
+use weir_rules::UnixMillis;
+
+/// A heartbeat is valid for this long: less than the time after which a peer writes off this node's leases.
+pub(crate) const STALL: Duration = Duration::from_millis(180);
+
+/// The longest time between two turns of the gossip thread: just above the default tick.
+pub(crate) const BEAT_INTERVAL: Duration = Duration::from_millis(110);
+
+/// See the module.
+#[derive(Debug)]
+pub struct Pulse {
+    good_until: AtomicU64,
+    resumed_at: AtomicU64,
+}
+
+/// Without a gossip thread, requests never wait.
+impl Default for Pulse {
+    fn default() -> Self {
+        Self {
+            good_until: AtomicU64::new(u64::MAX),
+            resumed_at: AtomicU64::new(0),
+        }
+    }
+}
+
+impl Pulse {
+    /// Returns whether a request may be decided at `now` by the known counts and leases.
+    #[inline]
+    #[must_use]
+    pub fn is_good(&self, now: UnixMillis) -> bool {
+        now.0 <= self.good_until.load(Acquire)
+    }
+
+    /// Returns the end of the last stall.
+    pub(crate) fn resumed_at(&self) -> UnixMillis {
+        UnixMillis(self.resumed_at.load(Relaxed))
+    }
+
+    /// The counts and leases are current at `now`.
+    pub(crate) fn beat(&self, now: UnixMillis) {
+        if !self.is_good(now) {
+            self.resumed_at.store(now.0, Relaxed);
+        }
+        self.good_until.store(now.plus(STALL).0, Release);
+    }
+
+    /// This node has no peers, until the next beat.
+    pub(crate) fn rest(&self) {
+        self.good_until.store(u64::MAX, Release);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_heartbeat_expires_unless_the_node_has_no_peers() {
+        let pulse = Pulse::default();
+        let at = |ms: u64| UnixMillis(1_000_000 + ms);
+        assert!(pulse.is_good(at(0)));
+        pulse.beat(at(0));
+        assert_eq!([0, 180, 181].map(|ms| pulse.is_good(at(ms))), [true, true, false]);
+        pulse.beat(at(400));
+        pulse.beat(at(500));
+        assert_eq!(pulse.resumed_at(), at(400));
+        pulse.rest();
+        assert!(pulse.is_good(at(900)));
+    }
+}

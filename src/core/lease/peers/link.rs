@@ -1,0 +1,284 @@
+//! The path to one peer: round-trip time, reachability and datagram size as probes measure them, and the peer's condition. Pure.
+
+use std::time::Duration;
+
+use crate::gossip::codec::{Condition, Layout};
+use crate::lease::window::size::peer_timeout;
+use weir_rules::UnixMillis;
+
+/// Assumed until the first echo: between two continents.
+const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);
+/// A later echo comes from a peer that was paused.
+const SAMPLE_MAX: Duration = Duration::from_secs(1);
+/// Added to retransmission intervals for the scheduling delays of both nodes.
+const RETRY_MARGIN: Duration = Duration::from_millis(10);
+/// A silent peer is probed this many times within its timeout, so packet loss does not make it a suspect.
+const PROBES_PER_TIMEOUT: u32 = 8;
+/// The least probes before suspicion. This node may have been the one that stalled.
+const PROBES_MIN: u32 = 5;
+/// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
+const LARGE_LOSSES_MAX: u32 = 6;
+/// A frame that was sent longer before the newest one comes from a clock that was set back.
+const REORDERING_MAX: Duration = Duration::from_secs(1);
+
+/// Returns the time after which a request is sent again. One that needs a recall takes two round trips.
+pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
+    2 * round_trip + RETRY_MARGIN
+}
+
+/// See the module.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Link {
+    round_trip: Option<Duration>,
+    sampled_at: Duration,
+    silence: Option<Silence>,
+    is_suspected: bool,
+    /// Full-size probes since the last one that was answered.
+    large_unanswered: u32,
+    /// When a frame last arrived while one of the nodes was not ready.
+    slow_at: Option<Duration>,
+    condition: Condition,
+    layout: Layout,
+    stated_at: UnixMillis,
+    /// Its frames state no condition.
+    is_legacy: bool,
+    /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
+    unconfirmed_since: Option<Duration>,
+}
+
+/// The time since the first probe without an echo.
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    since: Duration,
+    probes: u32,
+    probe_at: Duration,
+}
+
+impl Link {
+    pub(crate) fn round_trip(&self) -> Option<Duration> {
+        self.round_trip
+    }
+
+    pub(crate) fn expected_round_trip(&self) -> Duration {
+        self.round_trip.unwrap_or(ROUND_TRIP_UNKNOWN)
+    }
+
+    pub(crate) fn is_suspected(&self) -> bool {
+        self.is_suspected
+    }
+
+    pub(crate) fn condition(&self) -> Condition {
+        self.condition
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        self.layout
+    }
+
+    pub(crate) fn is_legacy(&self) -> bool {
+        self.is_legacy
+    }
+
+    /// Applies the condition and the layout in a frame, unless a later frame has overtaken it.
+    pub(crate) fn handle_condition(
+        &mut self,
+        condition: Option<Condition>,
+        layout: Layout,
+        sent_at: UnixMillis,
+    ) {
+        if sent_at >= self.stated_at || self.stated_at.since(sent_at) > REORDERING_MAX {
+            (self.condition, self.stated_at) = (condition.unwrap_or_default(), sent_at);
+            (self.layout, self.is_legacy) = (layout, condition.is_none());
+        }
+        if self.condition == Condition::Lagging {
+            // Its echoes are late or lost, and it still uses its leases.
+            (self.silence, self.is_suspected) = (None, false);
+        }
+    }
+
+    /// The condition or the layout of this node has changed.
+    pub(crate) fn await_confirmation(&mut self, now: Duration) {
+        self.unconfirmed_since = Some(now);
+    }
+
+    pub(crate) fn has_confirmed(&self) -> bool {
+        self.unconfirmed_since.is_none()
+    }
+
+    /// Returns whether it needs an echo that no outstanding probe will bring.
+    pub(crate) fn needs_probe(&self) -> bool {
+        self.silence.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
+    }
+
+    /// Returns for how long a suspect has not answered.
+    pub(crate) fn suspected_for(&self, now: Duration) -> Option<Duration> {
+        let silence = self.silence.filter(|_| self.is_suspected)?;
+        Some(now.saturating_sub(silence.since))
+    }
+
+    /// A frame has arrived while one of the nodes is not ready. Lost probes then say nothing about the path.
+    pub(crate) fn note_slow(&mut self, now: Duration) {
+        (self.slow_at, self.large_unanswered) = (Some(now), 0);
+    }
+
+    pub(crate) fn slow_at(&self) -> Option<Duration> {
+        self.slow_at
+    }
+
+    /// Returns whether the last full-size probe had no echo, although small ones have.
+    pub(crate) fn doubts_large(&self) -> bool {
+        self.large_unanswered > 0 && self.silence.is_none()
+    }
+
+    pub(crate) fn drops_large(&self) -> bool {
+        self.large_unanswered > LARGE_LOSSES_MAX && !self.is_suspected
+    }
+
+    /// Returns when [`Link::handle_timeout`] is due.
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        self.silence.map(|silence| silence.probe_at)
+    }
+
+    /// Returns the timestamp of a probe that is sent now.
+    pub(crate) fn probe(&mut self, is_large: bool, now: Duration) -> u64 {
+        let probe_at = now + self.expected_round_trip() * 5 / 4 + 2 * RETRY_MARGIN;
+        self.silence.get_or_insert(Silence {
+            since: now,
+            probes: 0,
+            probe_at,
+        });
+        // The lowest bit tells the sizes apart.
+        let stamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
+        if is_large {
+            self.large_unanswered = self.large_unanswered.saturating_add(1);
+        }
+        stamp
+    }
+
+    /// Handles an echo. If it `is_late` because one of the nodes has stalled or lags, it does not measure the path.
+    pub(crate) fn handle_echo(&mut self, stamp: u64, is_late: bool, now: Duration) {
+        let sent = Duration::from_micros(stamp & !1);
+        // The timestamp is rounded down.
+        self.unconfirmed_since
+            .take_if(|since| *since < sent + Duration::from_micros(2));
+        // One sample per round trip: a peer that resumes answers all its probes at once.
+        if !is_late && (self.sampled_at..=now).contains(&sent) {
+            let sample = (now - sent).min(SAMPLE_MAX);
+            let known = self.round_trip.unwrap_or(sample);
+            self.round_trip = Some(if sample < known {
+                (known + sample) / 2
+            } else {
+                (3 * known + sample) / 4
+            });
+            self.sampled_at = now;
+        }
+        if stamp & 1 == 1 {
+            self.large_unanswered = 0;
+        }
+        (self.silence, self.is_suspected) = (None, false);
+    }
+
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer.
+    pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
+        let timeout = peer_timeout(self.expected_round_trip());
+        let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
+            return false;
+        };
+        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + timeout;
+        silence.probes = silence.probes.saturating_add(1);
+        // A suspect is back in use soon after an outage, however long its path.
+        let interval = if self.is_suspected {
+            peer_timeout(Duration::ZERO)
+        } else {
+            timeout / PROBES_PER_TIMEOUT
+        };
+        silence.probe_at = now + interval;
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    fn measured(round_trip: Duration) -> Link {
+        let mut link = Link::default();
+        let stamp = link.probe(false, Duration::ZERO);
+        link.handle_echo(stamp, false, round_trip);
+        link
+    }
+
+    /// Probes without an echo from `now` on, and returns the time until suspicion.
+    fn suspected_after(link: &mut Link, now: Duration) -> Duration {
+        link.probe(false, now);
+        loop {
+            let at = link.poll_timeout().unwrap();
+            assert!(link.handle_timeout(false, at));
+            if link.is_suspected() {
+                return at - now;
+            }
+        }
+    }
+
+    #[test]
+    fn the_timeout_follows_the_round_trip_time() {
+        for round_trip in [MS / 10, 20 * MS, 160 * MS] {
+            let (timeout, mut link) = (peer_timeout(round_trip), measured(round_trip));
+            let took = suspected_after(&mut link, 1_000 * MS);
+            assert!(
+                (timeout..timeout * 5 / 4).contains(&took),
+                "{took:?} at {round_trip:?}"
+            );
+            let stamp = link.probe(false, 5_000 * MS);
+            link.handle_echo(stamp, false, 5_000 * MS + round_trip);
+            assert!(!link.is_suspected() && link.poll_timeout().is_none());
+        }
+    }
+
+    #[test]
+    fn a_node_that_was_paused_does_not_suspect_its_peers() {
+        let mut link = measured(MS);
+        link.probe(false, 10 * MS);
+        assert!(link.handle_timeout(false, 5_000 * MS));
+        assert!(!link.is_suspected());
+    }
+
+    #[test]
+    fn the_backlog_of_a_paused_peer_is_one_sample() {
+        let mut link = measured(MS);
+        let stamps: Vec<_> = (1..20).map(|at| link.probe(false, at * 100 * MS)).collect();
+        for stamp in stamps {
+            link.handle_echo(stamp, false, 5_000 * MS);
+        }
+        assert_eq!(link.round_trip(), Some((3 * MS + SAMPLE_MAX) / 4));
+    }
+
+    #[test]
+    fn an_overtaken_frame_does_not_change_the_condition() {
+        let (mut link, layout) = (Link::default(), Layout::new(2, false));
+        link.handle_condition(Some(Condition::Recovering), layout, UnixMillis(5_000));
+        link.handle_condition(Some(Condition::Ready), Layout::default(), UnixMillis(4_999));
+        assert_eq!((link.condition(), link.layout()), (Condition::Recovering, layout));
+        link.handle_condition(None, Layout::default(), UnixMillis(3_000));
+        assert!(link.condition() == Condition::Ready && link.is_legacy());
+    }
+
+    #[test]
+    fn lost_large_probes_are_reported_until_one_is_answered() {
+        let mut link = measured(MS);
+        for second in 1..=LARGE_LOSSES_MAX + 1 {
+            assert!(!link.drops_large());
+            let now = second * 1_000 * MS;
+            link.probe(true, now);
+            let small = link.probe(false, now);
+            link.handle_echo(small, false, now + MS);
+            assert!(link.doubts_large());
+        }
+        assert!(link.drops_large());
+        let large = link.probe(true, 20_000 * MS);
+        link.handle_echo(large, false, 20_001 * MS);
+        assert!(!link.drops_large() && !link.doubts_large());
+    }
+}

@@ -1,0 +1,394 @@
+//! The nodes that take part in leases: their links, the current arbiters, and the frames that wait for each. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
+use super::link::{Link, retry_interval};
+use crate::gossip::codec::{Condition, Layout, LeaseFrame, LeaseMessage};
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::{OWN, Origin, Origins};
+use crate::gossip::send::outbox::{LeaseBatch, Outbox};
+use crate::gossip::send::pacer::Pacer;
+use crate::lease::window::ledger::Cluster;
+use crate::lease::window::size::peer_timeout;
+use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
+
+/// One peer per interval gets a full-size probe, in turn.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// Bounds the probes to new peers, and the repeated ones.
+const PROBES_PER_TICK: usize = 16;
+/// Under sustained load a node sends its requests for leases once per interval, after a burst of so many.
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
+const BATCH_BURST: u32 = 16;
+/// The slots of a silent node are written off after this time, even if other nodes still hear from it.
+pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Peers {
+    links: BTreeMap<OriginIndex, Link>,
+    /// The links that await an echo.
+    probed: BTreeSet<OriginIndex>,
+    /// This node and the peers that are not suspected, in ascending order.
+    reachable: Vec<OriginIndex>,
+    /// The peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
+    lagging: Vec<OriginIndex>,
+    arbiters: Arbiters,
+    /// The arbiters that peers would choose without this node.
+    standbys: Arbiters,
+    /// Of this node, as it was last announced.
+    condition: Condition,
+    /// By this node's members, and whether peers have yet to be told.
+    layout: Layout,
+    is_layout_new: bool,
+    changed_at: UnixMillis,
+    /// Some peer does not know conditions.
+    has_legacy: bool,
+    slowest: Duration,
+    outgoing: BTreeMap<OriginIndex, LeaseBatch>,
+    /// Something in `outgoing` cannot wait for a batch.
+    is_urgent: bool,
+    batches: Option<Pacer>,
+    last_client: Option<KeyHash>,
+    next_probe: (Duration, OriginIndex),
+    surveyed_at: Option<Duration>,
+}
+
+impl Peers {
+    /// Replaces the peers that take part, and returns those that no longer do.
+    pub(crate) fn set_members(
+        &mut self,
+        members: &BTreeSet<OriginIndex>,
+        origins: &Origins,
+    ) -> Vec<OriginIndex> {
+        let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
+        let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
+        self.probed.retain(|peer| members.contains(peer));
+        self.outgoing.retain(|peer, _| members.contains(peer));
+        for peer in members {
+            self.links.entry(*peer).or_default();
+        }
+        self.choose_arbiters(origins);
+        gone
+    }
+
+    /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
+    fn choose_arbiters(&mut self, origins: &Origins) {
+        let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
+        self.reachable = std::iter::once(OWN)
+            .chain(answering.map(|(peer, _)| *peer))
+            .collect();
+        self.has_legacy = self.links.values().any(Link::is_legacy);
+        let mut by_age: Vec<(OriginIndex, &Origin)> = self
+            .reachable
+            .iter()
+            .filter_map(|node| Some((*node, origins.get(*node)?)))
+            .collect();
+        by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
+        let candidate = |(node, origin): (OriginIndex, &Origin)| Candidate {
+            node,
+            hash: origin.hash(),
+            is_ready: self.link(node).map_or(self.condition, Link::condition) == Condition::Ready,
+        };
+        let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
+        let own = layout_of(self.links.len() + 1, self.has_legacy);
+        self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
+        let stated = self.reachable.iter().filter_map(|node| self.link(*node));
+        let layout = common_layout(own, stated.map(Link::layout));
+        self.arbiters = Arbiters::choose(&candidates, layout);
+        candidates.retain(|candidate| candidate.node != OWN);
+        self.standbys = Arbiters::choose(&candidates, layout);
+        let lags = |node: &OriginIndex| {
+            !self.is_lagging()
+                && self
+                    .link(*node)
+                    .is_some_and(|link| link.condition() == Condition::Lagging)
+        };
+        self.lagging = self.reachable.iter().copied().filter(lags).collect();
+        self.find_slowest();
+    }
+
+    fn find_slowest(&mut self) {
+        let answering = self.links.values().filter(|link| !link.is_suspected());
+        self.slowest = answering.map(Link::expected_round_trip).max().unwrap_or_default();
+    }
+
+    /// Returns the arbiter of all rows of a client.
+    pub(crate) fn arbiter(&self, key: KeyHash) -> OriginIndex {
+        self.arbiters.of(key).unwrap_or(OWN)
+    }
+
+    /// Returns the arbiter of a client if this node fails.
+    pub(crate) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
+        self.standbys.of(key)
+    }
+
+    /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
+    pub(crate) fn has_declined(&self, key: KeyHash) -> bool {
+        self.condition != Condition::Ready && self.arbiter(key) != OWN
+    }
+
+    /// Announces the condition of this node. Returns whether it has changed.
+    pub(crate) fn set_condition(&mut self, condition: Condition, origins: &Origins, now: Now) -> bool {
+        // All nodes must choose the same arbiter.
+        let condition = if self.has_legacy {
+            Condition::Ready
+        } else {
+            condition
+        };
+        let has_changed = std::mem::replace(&mut self.condition, condition) != condition;
+        if has_changed {
+            self.choose_arbiters(origins);
+            self.announce_change(now);
+        }
+        has_changed
+    }
+
+    /// Tells all peers of a new condition or layout, until each has confirmed it.
+    pub(crate) fn announce_change(&mut self, now: Now) {
+        self.changed_at = now.wall;
+        for (peer, link) in &mut self.links {
+            link.await_confirmation(now.monotonic);
+            self.outgoing.entry(*peer).or_default().wants_echo = true;
+        }
+        self.is_urgent = true;
+    }
+
+    pub(crate) fn have_confirmed(&self) -> bool {
+        self.links.values().all(Link::has_confirmed)
+    }
+
+    /// Returns whether this node states that it lags.
+    pub(crate) fn is_lagging(&self) -> bool {
+        self.condition == Condition::Lagging
+    }
+
+    /// Returns the view of an arbiter that derives the implicit leases from this many `nodes`.
+    pub(crate) fn cluster(&self, nodes: u64) -> Cluster<'_> {
+        Cluster {
+            reachable: &self.reachable,
+            lagging: &self.lagging,
+            nodes,
+            timeout: self.timeout(),
+            retry_interval: retry_interval(self.slowest),
+        }
+    }
+
+    /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
+    pub(crate) fn settling_time(&self) -> Duration {
+        retry_interval(self.slowest)
+    }
+
+    /// Returns the number of nodes that take part, this one included.
+    pub(crate) fn nodes(&self) -> u64 {
+        self.links.len() as u64 + 1
+    }
+
+    pub(crate) fn reachable(&self) -> &[OriginIndex] {
+        &self.reachable
+    }
+
+    /// Returns the peers that are suspected, and have been silent for less than `limit`.
+    pub(crate) fn suspects(&self, limit: Duration, now: Duration) -> Vec<OriginIndex> {
+        if self.reachable.len() > self.links.len() {
+            return Vec::new();
+        }
+        let is_recent = |link: &Link| link.suspected_for(now).is_some_and(|silence| silence < limit);
+        let recent = self.links.iter().filter(|(_, link)| is_recent(link));
+        recent.map(|(peer, _)| *peer).collect()
+    }
+
+    pub(crate) fn arbiters(&self) -> &Arbiters {
+        &self.arbiters
+    }
+
+    pub(crate) fn standbys(&self) -> &Arbiters {
+        &self.standbys
+    }
+
+    pub(crate) fn link(&self, peer: OriginIndex) -> Option<&Link> {
+        self.links.get(&peer)
+    }
+
+    /// Returns the round-trip time of the slowest reachable peer.
+    pub(crate) fn slowest(&self) -> Duration {
+        self.slowest
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        peer_timeout(self.slowest)
+    }
+
+    /// Returns the time after which a message to `node` is sent again. Messages to this node are not lost.
+    pub(crate) fn retry_interval(&self, node: OriginIndex) -> Duration {
+        let local = || BATCH_INTERVAL + 2 * self.slowest;
+        self.link(node)
+            .map_or_else(local, |link| retry_interval(link.expected_round_trip()))
+    }
+
+    /// Queues a message for `peer`.
+    pub(crate) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
+        let batch = self.outgoing.entry(peer).or_default();
+        // The requests of a single client gain nothing by batching.
+        self.is_urgent |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
+        batch.messages.push((row, message));
+        batch.wants_echo |= message.is_request() || message.is_recall();
+        self.is_urgent |= !message.is_request();
+    }
+
+    fn probe(&mut self, peer: OriginIndex, is_large: bool) {
+        let batch = self.outgoing.entry(peer).or_default();
+        batch.wants_echo = true;
+        batch.is_padded |= is_large;
+        self.is_urgent = true;
+    }
+
+    /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
+    /// Returns whether the arbiters may have changed.
+    pub(crate) fn handle_header(
+        &mut self,
+        peer: OriginIndex,
+        frame: &LeaseFrame,
+        is_behind: bool,
+        origins: &Origins,
+        now: Duration,
+    ) -> bool {
+        if frame.probe.is_some() {
+            self.outgoing.entry(peer).or_default().echo = frame.probe;
+            self.is_urgent = true;
+        }
+        let Some(link) = self.links.get_mut(&peer) else {
+            return false;
+        };
+        let stated = |link: &Link| {
+            (
+                link.condition(),
+                link.layout(),
+                link.is_legacy(),
+                link.is_suspected(),
+            )
+        };
+        let (was_suspected, before) = (link.is_suspected(), stated(link));
+        link.handle_condition(frame.condition, frame.layout, frame.sent_at);
+        if link.condition() != Condition::Ready || self.condition != Condition::Ready {
+            link.note_slow(now);
+        }
+        if let Some(stamp) = frame.echo {
+            let is_late = is_behind || was_suspected || link.condition() == Condition::Lagging;
+            link.handle_echo(stamp, is_late, now);
+            self.slowest = self.slowest.max(link.expected_round_trip());
+        }
+        if link.poll_timeout().is_none() {
+            self.probed.remove(&peer);
+        }
+        let has_changed = before != stated(link);
+        if has_changed {
+            self.choose_arbiters(origins);
+        }
+        has_changed
+    }
+
+    /// Probes silent peers again. Returns one that has become a suspect.
+    pub(crate) fn handle_timeout(
+        &mut self,
+        is_behind: bool,
+        origins: &Origins,
+        now: Duration,
+    ) -> Option<OriginIndex> {
+        let (mut due, mut suspect) = (Vec::new(), None);
+        for peer in &self.probed {
+            let Some(link) = self.links.get_mut(peer) else {
+                continue;
+            };
+            let was_suspected = link.is_suspected();
+            if link.handle_timeout(is_behind, now) {
+                due.push(*peer);
+                suspect = suspect.or((link.is_suspected() && !was_suspected).then_some(*peer));
+            }
+        }
+        // In a partition the next arbiters are silent too. Probing all peers finds them within one more timeout.
+        if suspect.is_some() && self.surveyed_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
+            self.surveyed_at = Some(now);
+            due.extend(self.links.keys());
+        }
+        for peer in due {
+            self.probe(peer, false);
+        }
+        if suspect.is_some() {
+            self.choose_arbiters(origins);
+        }
+        suspect
+    }
+
+    /// Measures new peers, and checks the others in turn.
+    pub(crate) fn handle_tick(&mut self, now: Duration) {
+        self.find_slowest();
+        let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());
+        for peer in Vec::from_iter(awaited.take(PROBES_PER_TICK).map(|(peer, _)| *peer)) {
+            self.probe(peer, false);
+        }
+        let (due_at, last) = self.next_probe;
+        if now < due_at {
+            return;
+        }
+        let next = self
+            .links
+            .keys()
+            .find(|peer| **peer > last)
+            .or(self.links.keys().next())
+            .copied();
+        self.next_probe = (now + PROBE_INTERVAL, next.unwrap_or(OWN));
+        let doubted = self
+            .links
+            .iter()
+            .filter(|(_, link)| link.doubts_large())
+            .map(|(peer, _)| *peer);
+        for peer in doubted.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
+            self.probe(peer, true);
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        let probes = self
+            .probed
+            .iter()
+            .filter_map(|peer| self.links.get(peer)?.poll_timeout());
+        let batch = (!self.outgoing.is_empty())
+            .then(|| self.batches.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
+        probes.chain(batch).min()
+    }
+
+    /// Moves the queued messages into frames, unless they wait for a batch.
+    pub(crate) fn flush(&mut self, outbox: &mut Outbox, origins: &Origins, now: Now) {
+        if std::mem::take(&mut self.is_layout_new) {
+            self.announce_change(now);
+        }
+        let batches = self
+            .batches
+            .get_or_insert(Pacer::new(BATCH_INTERVAL, BATCH_BURST));
+        if self.outgoing.is_empty() || !self.is_urgent && !batches.take(now.monotonic) {
+            return;
+        }
+        self.is_urgent = false;
+        // Peers order conditions by the time in their frames, so a new one must not share a millisecond with the last.
+        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.changed_at));
+        let now = Now { wall, ..now };
+        for (peer, batch) in std::mem::take(&mut self.outgoing) {
+            let Some(address) = origins.get(peer).and_then(Origin::address) else {
+                continue;
+            };
+            let link = self.links.get_mut(&peer).filter(|_| batch.wants_echo);
+            let probe = link.map(|link| link.probe(batch.is_padded, now.monotonic));
+            if probe.is_some() {
+                self.probed.insert(peer);
+            }
+            let batch = LeaseBatch {
+                condition: self.condition,
+                layout: self.layout,
+                ..batch
+            };
+            outbox.send_leases(batch, probe, address, now);
+        }
+    }
+}

@@ -1,0 +1,365 @@
+//! Detects stalls, a backlog and CPU throttling of this node's gossip thread. Pure.
+//!
+//! Peers write off the leases of a node that does not answer for 200 ms, so the node must notice a stall sooner. It then reads
+//! its socket. If peers have probed it in vain, it gives up its leases and ledgers before it decides another request. After a
+//! long stall it also asks a peer for the counts that it has missed.
+//!
+//! A throttled node can empty its socket in each period of its CPU quota, and still delay every round trip by that period. Such
+//! a pause looks like idle time, so after a probe the node sets a timer and measures how late it fires.
+
+use std::time::Duration;
+
+use super::heartbeat::{BEAT_INTERVAL, STALL};
+use crate::gossip::clock_steps::TimeNotice;
+use crate::gossip::codec::Condition;
+use weir_rules::Now;
+
+/// After a stall of this length the socket may have overflowed. A node also reads its socket for no longer than this.
+const LONG_STALL: Duration = Duration::from_millis(500);
+/// The longest that requests wait for a peer's counts after a long stall. Peers may have declared this node dead.
+const CATCH_UP_MAX: Duration = Duration::from_secs(3);
+/// A node whose socket has not been empty for this long is lagging.
+const BACKLOG_MAX: Duration = Duration::from_millis(150);
+/// The timer that tells a pause from idle time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A decision can wait for an arbiter five times, so shorter pauses delay it by less than 300 ms.
+const PAUSE_MIN: Duration = Duration::from_millis(60);
+/// A node is throttled after this many pauses, if it has run for at most this long between them.
+const THROTTLED_PAUSES: u32 = 4;
+const QUOTA_MAX: Duration = Duration::from_millis(90);
+/// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
+const LAGGING_LASTS: Duration = Duration::from_secs(1);
+const RECOVERING_LASTS: Duration = Duration::from_secs(5);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct StallDetector {
+    /// `None` without peers.
+    last_turn: Option<Now>,
+    /// The end of a long stall, until this node has caught up.
+    resumed_at: Option<Duration>,
+    emptied_at: Duration,
+    phase: Phase,
+    /// Peers may have written off this node's leases during the stall.
+    was_missed: bool,
+    /// The next turn is due then, at the latest.
+    check_at: Option<Duration>,
+    has_new_probe: bool,
+    /// The number of pauses in a row, and the end of the last.
+    pauses: u32,
+    paused_until: Duration,
+    lagging_until: Duration,
+    recovering_until: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Running,
+    /// It reads the datagrams that arrived during a stall.
+    Reading { since: Duration },
+    /// It waits for a peer to send the counts that it has missed.
+    CatchingUp,
+    /// It waits for the counts that peers admit until they hear from it again.
+    Settling { until: Duration },
+}
+
+/// The state of the gossip thread after it has read its socket, or a part of it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GossipStatus {
+    pub(crate) has_peers: bool,
+    pub(crate) is_socket_empty: bool,
+    /// This node holds all that a peer held when it was last asked.
+    pub(crate) is_caught_up: bool,
+}
+
+/// The consequences of a turn.
+#[derive(Debug, Default)]
+pub(crate) struct Reaction {
+    pub(crate) must_give_up_leases: bool,
+    pub(crate) must_catch_up: bool,
+    pub(crate) notice: Option<TimeNotice>,
+}
+
+impl StallDetector {
+    /// Records a turn of the gossip thread. After this node has given up its leases, requests wait for the `settling` time.
+    pub(crate) fn handle_turn(
+        &mut self,
+        status: GossipStatus,
+        settling: impl Fn() -> Duration,
+        time: Now,
+    ) -> Reaction {
+        let (mut reaction, now, last) = (Reaction::default(), time.monotonic, self.last_turn.replace(time));
+        // The monotonic clock stops while the machine is suspended.
+        let gap = last.map_or(Duration::ZERO, |last| {
+            now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
+        });
+        if gap > STALL && !matches!(self.phase, Phase::Reading { .. }) {
+            (self.phase, self.emptied_at) = (Phase::Reading { since: now }, now);
+        }
+        if gap > LONG_STALL && self.resumed_at.replace(now).is_none() {
+            reaction.notice = Some(TimeNotice::StoodStill(gap));
+        }
+        // The socket may have been read before the stall.
+        let is_emptied = status.is_socket_empty && gap <= STALL;
+        if is_emptied || last.is_none() {
+            self.emptied_at = now;
+        } else if now > self.emptied_at + BACKLOG_MAX {
+            self.lag(now);
+        }
+        self.count_pauses(gap, now);
+        let settle = || Phase::Settling {
+            until: now + settling(),
+        };
+        match self.phase {
+            Phase::Reading { since } => {
+                // A full socket drops probes.
+                self.was_missed |= !status.is_socket_empty || gap > LONG_STALL;
+                if is_emptied || now >= since + LONG_STALL && gap <= LONG_STALL {
+                    self.phase = Phase::Running;
+                    if std::mem::take(&mut self.was_missed) {
+                        (self.phase, self.recovering_until) = (settle(), now + RECOVERING_LASTS);
+                        reaction.must_give_up_leases = true;
+                    }
+                    if self.resumed_at.is_some() {
+                        (self.phase, reaction.must_catch_up) = (Phase::CatchingUp, true);
+                    }
+                }
+            }
+            Phase::CatchingUp => {
+                let waited = now.saturating_sub(self.resumed_at.unwrap_or(now));
+                if status.is_caught_up || waited >= CATCH_UP_MAX {
+                    let notice = if status.is_caught_up {
+                        TimeNotice::InTouch
+                    } else {
+                        TimeNotice::OutOfTouch
+                    };
+                    (self.phase, self.resumed_at) = (settle(), None);
+                    reaction.notice = Some(notice(waited));
+                }
+            }
+            Phase::Settling { until } if now >= until => self.phase = Phase::Running,
+            _ => {}
+        }
+        // After a long stall, membership can declare all peers dead until this node has read their heartbeats.
+        if !status.has_peers && self.is_running() {
+            *self = Self::default();
+        }
+        reaction
+    }
+
+    fn lag(&mut self, now: Duration) {
+        (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
+    }
+
+    /// Counts the `gap` before this turn if a timer was due in it, and sets the next timer.
+    fn count_pauses(&mut self, gap: Duration, now: Duration) {
+        if now > self.paused_until + QUOTA_MAX + gap {
+            self.pauses = 0;
+        }
+        if self.check_at.is_some() && gap >= PAUSE_MIN {
+            (self.pauses, self.paused_until) = (self.pauses.saturating_add(1), now);
+            if self.pauses >= THROTTLED_PAUSES {
+                self.lag(now);
+            }
+        }
+        self.check_at.take_if(|at| *at <= now);
+        if std::mem::take(&mut self.has_new_probe) || self.pauses > 0 {
+            self.check_at = Some(now + CHECK_INTERVAL);
+        }
+    }
+
+    pub(crate) fn handle_probe(&mut self, now: Duration) {
+        self.has_new_probe = true;
+        self.was_missed |= self.is_reading(now);
+    }
+
+    /// Returns whether a stall has just ended, and its consequences are not known yet.
+    pub(crate) fn is_reading(&self, now: Duration) -> bool {
+        matches!(self.phase, Phase::Reading { .. })
+            || self.last_turn.is_some_and(|last| now > last.monotonic + STALL)
+    }
+
+    /// Returns whether requests could use leases at the last turn.
+    pub(crate) fn is_running(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
+    pub(crate) fn is_behind(&self, now: Duration) -> bool {
+        self.is_reading(now)
+            || self
+                .last_turn
+                .is_some_and(|last| self.emptied_at < last.monotonic)
+    }
+
+    pub(crate) fn condition(&self, now: Duration) -> Condition {
+        if now < self.lagging_until {
+            Condition::Lagging
+        } else if now < self.recovering_until {
+            Condition::Recovering
+        } else {
+            Condition::Ready
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        let phase = match self.phase {
+            Phase::Running | Phase::CatchingUp => None,
+            Phase::Reading { .. } => Some(Duration::ZERO),
+            Phase::Settling { until } => Some(until),
+        };
+        let beat = self.last_turn.map(|last| last.monotonic + BEAT_INTERVAL);
+        [phase, beat, self.check_at].into_iter().flatten().min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lease::window::size::peer_timeout;
+    use weir_rules::UnixMillis;
+
+    const MS: Duration = Duration::from_millis(1);
+    const IDLE: GossipStatus = GossipStatus {
+        has_peers: true,
+        is_socket_empty: true,
+        is_caught_up: true,
+    };
+
+    fn turn(detector: &mut StallDetector, status: GossipStatus, millis: u32) -> Reaction {
+        let now = Now {
+            monotonic: millis * MS,
+            wall: UnixMillis(millis.into()),
+        };
+        detector.handle_turn(status, || 10 * MS, now)
+    }
+
+    /// Returns a detector that has just read `probes` after a stall of `millis`, and its reaction.
+    fn after_stall(millis: u32, probes: u32) -> (StallDetector, Reaction) {
+        let mut detector = StallDetector::default();
+        turn(&mut detector, IDLE, 0);
+        (0..probes).for_each(|_| detector.handle_probe(millis * MS));
+        assert!(!turn(&mut detector, IDLE, millis).must_give_up_leases);
+        let reaction = turn(&mut detector, IDLE, millis + 1);
+        (detector, reaction)
+    }
+
+    #[test]
+    fn a_node_gives_up_its_leases_only_if_peers_can_have_written_them_off() {
+        assert!(STALL < peer_timeout(Duration::ZERO));
+        for (millis, probes, expected) in [(180, 9, false), (181, 1, true), (500, 0, false), (501, 0, true)] {
+            let (detector, reaction) = after_stall(millis, probes);
+            assert_eq!(
+                (
+                    reaction.must_give_up_leases,
+                    detector.is_running(),
+                    reaction.must_catch_up
+                ),
+                (expected, !expected, millis > 500),
+                "{millis} ms"
+            );
+        }
+    }
+
+    #[test]
+    fn after_a_stall_requests_wait_briefly_and_the_node_recovers_for_five_seconds() {
+        let (mut detector, _) = after_stall(400, 6);
+        assert_eq!(detector.poll_timeout(), Some(411 * MS));
+        turn(&mut detector, IDLE, 411);
+        assert!(detector.is_running());
+        let conditions = [5_400, 5_401].map(|millis| detector.condition(millis * MS));
+        assert_eq!(conditions, [Condition::Recovering, Condition::Ready]);
+    }
+
+    #[test]
+    fn after_a_long_stall_requests_wait_for_the_counts_of_a_peer_but_at_most_three_seconds() {
+        for (answered_at, expected, runs_at) in [
+            (5_300, TimeNotice::InTouch(300 * MS), 5_310),
+            (9_000, TimeNotice::OutOfTouch(3_000 * MS), 8_010),
+        ] {
+            let ((mut detector, _), mut notices) = (after_stall(5_000, 0), Vec::new());
+            let found = (5_002..).find(|millis| {
+                let status = GossipStatus {
+                    has_peers: false,
+                    is_caught_up: *millis >= answered_at,
+                    ..IDLE
+                };
+                notices.extend(turn(&mut detector, status, *millis).notice);
+                detector.is_running()
+            });
+            assert_eq!((found, notices), (Some(runs_at), vec![expected]));
+        }
+    }
+
+    #[test]
+    fn a_suspend_is_a_stall_unless_the_node_has_no_peers() {
+        for has_peers in [true, false] {
+            let (mut detector, status) = (StallDetector::default(), GossipStatus { has_peers, ..IDLE });
+            turn(&mut detector, status, 0);
+            let now = Now {
+                monotonic: MS,
+                wall: UnixMillis(3_000),
+            };
+            let notice = detector.handle_turn(status, || MS, now).notice;
+            assert_eq!(notice, has_peers.then_some(TimeNotice::StoodStill(3_000 * MS)));
+            assert_eq!(detector.is_running(), !has_peers);
+        }
+    }
+
+    /// Returns when a node first lags. It runs for the first `quota` ms of each `period`, and gets a probe at each of `probes`.
+    fn lags_at((quota, period): (u32, u32), probes: impl Iterator<Item = u32>) -> Option<u32> {
+        let (mut detector, mut probes) = (StallDetector::default(), probes.peekable());
+        (0..3_000)
+            .filter(|millis| millis % period < quota)
+            .find(|millis| {
+                let now = *millis * MS;
+                let mut is_due = millis % 100 == 0 || detector.poll_timeout().is_some_and(|at| at <= now);
+                while probes.next_if(|at| at <= millis).is_some() {
+                    detector.handle_probe(now);
+                    is_due = true;
+                }
+                assert!(!(is_due && turn(&mut detector, IDLE, *millis).must_give_up_leases));
+                detector.condition(now) == Condition::Lagging
+            })
+    }
+
+    #[test]
+    fn a_throttled_node_is_lagging_even_if_it_empties_its_socket() {
+        for quota in [1, 5, 20, 40] {
+            assert_eq!(lags_at((quota, 100), 0..), Some(400), "{quota} ms");
+        }
+        assert_eq!(lags_at((5, 100), [950].into_iter()), Some(1_400));
+        assert_eq!(lags_at((40, 200), 0..), Some(800));
+    }
+
+    #[test]
+    fn idle_time_and_short_pauses_do_not_make_a_node_lag() {
+        for interval in [1, 7, 30, 65, 100, 1_000] {
+            for quota in [65, 100] {
+                assert_eq!(lags_at((quota, 100), (0..).step_by(interval)), None);
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_with_a_lasting_backlog_is_lagging_and_keeps_its_leases() {
+        let (mut detector, busy) = (
+            StallDetector::default(),
+            GossipStatus {
+                is_socket_empty: false,
+                ..IDLE
+            },
+        );
+        for (millis, condition) in [
+            (0, Condition::Ready),
+            (1, Condition::Ready),
+            (150, Condition::Ready),
+            (151, Condition::Lagging),
+        ] {
+            assert!(!turn(&mut detector, busy, millis).must_give_up_leases);
+            assert_eq!(detector.condition(millis * MS), condition);
+        }
+        assert!(detector.is_running() && detector.is_behind(151 * MS));
+    }
+}

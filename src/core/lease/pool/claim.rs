@@ -1,0 +1,359 @@
+//! The slots or tokens that one request waits for or holds. Dropping them gives them back.
+
+use std::fmt;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use super::state::{Pool, Progress, Queue, Sharing};
+use super::{Entry, PoolKey};
+use crate::lease::bucket::balance::Shape;
+use crate::table::Counters;
+use crate::table::register::Registers;
+use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis};
+
+/// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
+/// key for at least as long.
+pub(crate) const SAVED_FROM: Duration = Duration::from_secs(1);
+
+/// Identifies a pool, with the parameters that create it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PoolRef {
+    pub(crate) key: PoolKey,
+    pub(crate) shape: Shape,
+    pub(crate) mode: SyncMode,
+    /// The tokens of an admitted request stay held until [`PoolRef::settle`].
+    pub(crate) has_holds: bool,
+}
+
+/// The state of a pool as far as this node knows it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reading {
+    pub(crate) available: u64,
+    /// When a bucket is full, and when it has tokens for the given cost.
+    pub(crate) full_at: UnixMillis,
+    pub(crate) fits_at: UnixMillis,
+    pub(crate) held: u64,
+    /// A bucket has tokens for that cost if its holds are refunded.
+    pub(crate) fits_without_holds: bool,
+}
+
+/// How a request proceeds if this node has no slot or token for it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wait {
+    /// It is decided by the last word of the arbiter.
+    Never,
+    /// It waits for the arbiter's decision.
+    ForArbiter,
+    InQueue(Queue),
+}
+
+impl PoolRef {
+    pub(crate) fn read(self, counters: &Counters, cost: u64, now: UnixMillis) -> Reading {
+        let pools = counters.pools();
+        let sharing = pools.sharing(self.mode == SyncMode::Gossip);
+        let mut shard = pools.shard(self.key);
+        let mut copy;
+        let (pool, shape) = match shard.pools.get_mut(&self.key) {
+            Some(entry) if entry.pool.shape() == self.shape || entry.claims > 0 => {
+                let shape = entry.pool.shape();
+                (&mut entry.pool, shape)
+            }
+            // The client's limit can have changed since its last request.
+            entry => {
+                copy = entry.map_or_else(|| Pool::new(self.shape), |entry| entry.pool.clone());
+                (&mut copy, self.shape)
+            }
+        };
+        pool.update(shape, now);
+        pool.load(self.registers(counters), sharing, now);
+        reading(pool, cost, sharing, now)
+    }
+
+    /// Spends `cost` tokens of a bucket if that needs no wait. Returns its state afterward, and whether replication must be woken.
+    pub(crate) fn take(self, counters: &Counters, cost: u64, now: UnixMillis) -> Option<(Reading, bool)> {
+        let (reading, wakes) = self.update(counters, now, |entry, sharing| {
+            let is_taken = entry.pool.try_take(cost, sharing, now);
+            is_taken.then(|| {
+                if !self.has_holds {
+                    entry.pool.settle(cost, cost, sharing);
+                }
+                reading(&entry.pool, cost, sharing, now)
+            })
+        })?;
+        Some((reading?, wakes))
+    }
+
+    /// Returns all final costs to a bucket, so that its owner begins an epoch.
+    pub(crate) fn reset(self, counters: &Counters, now: UnixMillis) {
+        // More than any debt, and far from wrapping around.
+        self.update(counters, now, |entry, sharing| {
+            entry.pool.charge(-(1 << 56), sharing);
+        });
+    }
+
+    /// Replaces the `held` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least until `now`.
+    /// Returns whether replication must be woken.
+    pub(crate) fn settle(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
+        if cost == held && !self.has_holds {
+            return false;
+        }
+        let pools = counters.pools();
+        let mut shard = pools.shard(self.key);
+        let Some(entry) = pools.entry(&mut shard, self.key, self.shape, now) else {
+            return false;
+        };
+        entry.pool.refill_until(now);
+        entry.pool.note_cost(now);
+        let ((), wakes) = self.apply(counters, entry, now, |entry, sharing| match self.has_holds {
+            true => entry.pool.settle(held, cost, sharing),
+            false => entry
+                .pool
+                .charge(cost.cast_signed() - held.cast_signed(), sharing),
+        });
+        wakes
+    }
+
+    /// Calls `work` on the pool at `now`. Returns its result, and whether replication must be woken; `None` if the table is full.
+    fn update<T>(
+        self,
+        counters: &Counters,
+        now: UnixMillis,
+        work: impl FnOnce(&mut Entry, Sharing) -> T,
+    ) -> Option<(T, bool)> {
+        let pools = counters.pools();
+        let mut shard = pools.shard(self.key);
+        let entry = pools.entry(&mut shard, self.key, self.shape, now)?;
+        let is_gossip = self.mode == SyncMode::Gossip;
+        if std::mem::replace(&mut entry.is_gossip, is_gossip) != is_gossip {
+            entry.pool.handle_membership(pools.sharing(is_gossip));
+        }
+        entry.pool.has_holds = self.has_holds;
+        entry.pool.update(self.shape, now);
+        Some(self.apply(counters, entry, now, work))
+    }
+
+    /// Calls `work` between reading and writing the register of a bucket.
+    fn apply<T>(
+        self,
+        counters: &Counters,
+        entry: &mut Entry,
+        now: UnixMillis,
+        work: impl FnOnce(&mut Entry, Sharing) -> T,
+    ) -> (T, bool) {
+        let mut sharing = counters.pools().sharing(entry.is_gossip);
+        sharing.round_trip = counters.round_trip() * u32::from(sharing.is_shared());
+        entry.pool.load(self.registers(counters), sharing, now);
+        let result = work(entry, sharing);
+        entry.pool.save(self.registers(counters), now);
+        (result, counters.pools().list(self.key, entry))
+    }
+
+    fn registers(self, counters: &Counters) -> Registers<'_> {
+        Registers::of_pool(counters, self.key, self.mode)
+    }
+}
+
+fn reading(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Reading {
+    Reading {
+        available: pool.available(sharing).min(pool.shape().capacity),
+        full_at: pool.full_at(),
+        fits_at: now.plus(pool.retry_after(cost)),
+        held: pool.held(),
+        fits_without_holds: pool.fits_without_holds(cost),
+    }
+}
+
+/// See the module.
+pub(crate) struct Claim {
+    counters: Arc<Counters>,
+    pool: PoolRef,
+    ticket: u64,
+    cost: u64,
+    progress: Progress,
+    /// The state of the pool when the request was granted or denied.
+    reading: Reading,
+    /// The time of the last update.
+    at: UnixMillis,
+    wakes_replication: bool,
+}
+
+impl Claim {
+    /// Asks `pool` for `cost`. Returns `None` if the table of pools is full.
+    pub(crate) fn new(
+        counters: &Arc<Counters>,
+        pool: PoolRef,
+        cost: u64,
+        wait: Wait,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let ((ticket, progress, reading), wakes_replication) =
+            pool.update(counters, now, |entry, sharing| {
+                entry.claims += 1;
+                let (pool, mut ticket) = (&mut entry.pool, 0);
+                let mut enqueue = |pool: &mut Pool, queue| {
+                    ticket = counters.pools().next_serial();
+                    pool.enqueue((ticket, cost), queue, sharing, now)
+                };
+                let progress = match wait {
+                    _ if pool.try_take(cost, sharing, now) => Progress::Granted,
+                    Wait::Never if pool.take_unleased(cost, sharing, now) => Progress::Granted,
+                    Wait::ForArbiter if enqueue(pool, None) => Progress::Waiting(None),
+                    Wait::InQueue(queue) if enqueue(pool, Some(queue)) => Progress::Waiting(None),
+                    _ => Progress::Denied,
+                };
+                (ticket, progress, reading(pool, cost, sharing, now))
+            })?;
+        Some(Self {
+            counters: Arc::clone(counters),
+            pool,
+            ticket,
+            cost,
+            progress,
+            reading,
+            at: now,
+            wakes_replication,
+        })
+    }
+
+    pub(crate) fn poll(&mut self, waker: &Waker, now: UnixMillis) -> Progress {
+        let ticket = self.ticket;
+        self.advance(now, |pool, sharing| pool.poll(ticket, waker, sharing, now))
+    }
+
+    /// Ends its time in the rule's queue. The next answer of the arbiter decides it.
+    pub(crate) fn unqueue(&mut self, now: UnixMillis) {
+        let ticket = self.ticket;
+        self.advance(now, |pool, sharing| {
+            pool.unqueue(ticket, sharing);
+            Progress::Waiting(None)
+        });
+    }
+
+    /// Decides it by the arbiter's last answer. If that `is_overdue`, all nodes may get here, so each admits one request until the next.
+    pub(crate) fn decide_unleased(&mut self, is_overdue: bool, now: UnixMillis) {
+        let (ticket, cost) = (self.ticket, self.cost);
+        self.advance(now, |pool, sharing| {
+            let may_take = !is_overdue || pool.uncharged() == 0;
+            if pool.cancel(ticket, sharing) || may_take && pool.take_unleased(cost, sharing, now) {
+                Progress::Granted
+            } else {
+                Progress::Denied
+            }
+        });
+    }
+
+    fn advance(&mut self, now: UnixMillis, step: impl FnOnce(&mut Pool, Sharing) -> Progress) -> Progress {
+        if let Progress::Waiting(_) = self.progress {
+            let cost = self.cost;
+            let advanced = self.resume(now, |entry, sharing| {
+                (
+                    step(&mut entry.pool, sharing),
+                    reading(&entry.pool, cost, sharing, now),
+                )
+            });
+            (self.progress, self.reading) = advanced.unwrap_or((Progress::Denied, self.reading));
+        }
+        self.progress
+    }
+
+    /// Calls `work` on the pool, under the parameters of its newest request.
+    fn resume<T>(&mut self, now: UnixMillis, work: impl FnOnce(&mut Entry, Sharing) -> T) -> Option<T> {
+        let pools = self.counters.pools();
+        let mut shard = pools.shard(self.pool.key);
+        let entry = shard.pools.get_mut(&self.pool.key)?;
+        if now > self.at {
+            self.at = now;
+            entry.pool.update(entry.pool.shape(), now);
+        }
+        let (result, wakes) = self.pool.apply(&self.counters, entry, now, work);
+        self.wakes_replication |= wakes;
+        Some(result)
+    }
+
+    pub(crate) fn reading(&self) -> Reading {
+        self.reading
+    }
+
+    /// Returns whether replication must be woken, and resets that.
+    pub(crate) fn take_wake(&mut self) -> bool {
+        std::mem::take(&mut self.wakes_replication)
+    }
+
+    /// Leaves the pool. Granted tokens stay spent or held if the request `is_admitted`. Returns whether replication must be woken.
+    fn end(&mut self, is_admitted: bool) -> bool {
+        let (ticket, cost, progress) = (self.ticket, std::mem::take(&mut self.cost), self.progress);
+        if cost > 0 {
+            let (keeps, has_holds) = (is_admitted && self.pool.shape.is_bucket(), self.pool.has_holds);
+            self.resume(self.at, |entry, sharing| {
+                entry.claims -= 1;
+                let is_granted = match progress {
+                    Progress::Waiting(_) => entry.pool.cancel(ticket, sharing),
+                    decided => decided == Progress::Granted,
+                };
+                if is_granted && !keeps {
+                    entry.pool.give_back(cost, sharing);
+                } else if is_granted && !has_holds {
+                    entry.pool.settle(cost, cost, sharing);
+                }
+            });
+        }
+        self.take_wake()
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.end(false);
+    }
+}
+
+impl fmt::Debug for Claim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Claim")
+            .field("pool", &self.pool)
+            .field("progress", &self.progress)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The concurrency slots of an admitted request. Keep it until the exchange has ended: dropping it releases them.
+#[derive(Debug, Default)]
+pub struct Permit(SmallVec<[Box<Claim>; 1]>);
+
+impl Permit {
+    /// Returns whether it holds no slot.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Takes over the slots of `other`.
+    pub fn merge(&mut self, mut other: Self) {
+        self.0.append(&mut other.0);
+    }
+
+    /// Releases the slots. Returns whether replication must be woken, because other nodes wait for them. Otherwise they
+    /// learn of it with the next tick.
+    pub fn release(&mut self) -> bool {
+        self.0
+            .drain(..)
+            .fold(false, |wakes, mut claim| claim.end(false) | wakes)
+    }
+
+    pub(crate) fn push(&mut self, claim: Claim) {
+        self.0.push(Box::new(claim));
+    }
+
+    /// The request is admitted: its tokens are spent, and only slots remain.
+    pub(crate) fn commit(&mut self) {
+        self.0.retain(|claim| {
+            let is_bucket = claim.pool.shape.is_bucket();
+            if is_bucket {
+                claim.end(true);
+            }
+            !is_bucket
+        });
+    }
+}

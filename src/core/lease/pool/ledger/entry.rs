@@ -1,0 +1,167 @@
+//! One node in the ledger of a pool: its last report, and the grants that follow it. Pure.
+//!
+//! Tokens that are granted to waiting requests are holds, until the node reports that it has spent or returned them.
+
+use std::time::Duration;
+
+use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolReport};
+use weir_rules::UnixMillis;
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Entry {
+    pub(crate) node: OriginIndex,
+    pub(crate) report: PoolReport,
+    pub(crate) granted: u64,
+    /// The final costs, the holds and the refunds of the node that the bucket has accounted for.
+    pub(crate) charged: i64,
+    pub(crate) holds: u64,
+    pub(crate) refunded: u64,
+    /// When the node last spent a token.
+    pub(crate) spent_at: UnixMillis,
+    /// The unmet demand that preceded the current round, and the report that it was in.
+    pub(crate) overdue: u64,
+    pub(crate) overdue_serial: u64,
+    /// See `PoolGrant::denied_before`; zero once it has been sent.
+    pub(crate) denied_before: u64,
+    pub(crate) needs_answer: bool,
+    /// The node may have returned to its implicit lease.
+    pub(crate) is_closed: bool,
+    /// The node may have used another arbiter since its report.
+    pub(crate) is_stale: bool,
+    pub(crate) reported_at: Duration,
+    /// Since its report, the node may have returned to an implicit lease that this ledger has not granted.
+    pub(crate) is_quiet: bool,
+}
+
+impl Entry {
+    pub(crate) fn new(node: OriginIndex) -> Self {
+        Self {
+            node,
+            is_stale: true,
+            ..Self::default()
+        }
+    }
+
+    /// Replaces the report with a newer one.
+    pub(crate) fn set_report(&mut self, report: &PoolReport) {
+        if report.term != self.report.term || report.term == 0 {
+            // A slow node can start several terms before it reads that its costs are charged.
+            let repeats = (report.used, report.charged) == (self.report.used, self.report.charged);
+            let is_charged = repeats && report.idle_millis >= IDLE_MILLIS_MAX && self.report.term > 0;
+            self.charged = if is_charged { self.charged } else { report.charged };
+            (self.granted, self.overdue, self.refunded) = (0, 0, report.refunds.refunded);
+        }
+        self.report = *report;
+        self.granted = self.granted.max(report.granted);
+        self.overdue = self.overdue.min(self.unmet());
+        (self.needs_answer, self.is_closed, self.is_quiet) = (report.term > 0, false, false);
+    }
+
+    /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.
+    pub(crate) fn account(&mut self, balance: &mut Balance, shape: Shape) {
+        if !shape.is_bucket() {
+            return;
+        }
+        // A reset makes this negative.
+        let (uncharged, refunds) = (
+            self.report.spent().wrapping_sub(self.charged),
+            self.report.refunds,
+        );
+        let (spent, holds) = (
+            uncharged.max(0).cast_unsigned(),
+            refunds.pending.saturating_add(self.covered()),
+        );
+        let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
+        balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
+        balance.commit(shape, spent);
+        // A successor charges late. A node that did not learn of it would report the same costs to the next ledger.
+        self.needs_answer |= uncharged != 0 && self.report.term > 0;
+        balance.charge(shape, uncharged.min(0));
+        (self.charged, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
+    }
+
+    /// Returns the grants that the node had not received when it reported.
+    fn in_transit(&self) -> u64 {
+        self.granted - self.report.granted
+    }
+
+    /// Returns the part of those that waiting requests will use.
+    fn covered(&self) -> u64 {
+        let (in_transit, report) = (self.in_transit(), &self.report);
+        if in_transit < report.next_cost {
+            // The node returns a part of a cost, so the next grant must be whole.
+            0
+        } else if in_transit >= report.wanted || report.has_mixed_costs {
+            in_transit.min(report.wanted)
+        } else {
+            in_transit - in_transit % report.next_cost.max(1)
+        }
+    }
+
+    pub(crate) fn unmet(&self) -> u64 {
+        self.report.wanted - self.covered()
+    }
+
+    pub(crate) fn unused(&self) -> u64 {
+        self.report
+            .unused
+            .saturating_add(self.in_transit() - self.covered())
+    }
+
+    pub(crate) fn slots(&self, shape: Shape) -> u64 {
+        if shape.is_bucket() {
+            return 0;
+        }
+        u64::try_from(self.report.used).unwrap_or(0) + self.covered()
+    }
+
+    pub(crate) fn needs_decision(&self) -> bool {
+        self.report.needs_decision && self.unmet() > 0
+    }
+
+    /// Returns the cost of its requests in the rule's queue.
+    pub(crate) fn queued(&self) -> u64 {
+        self.unmet() * u64::from(self.report.has_queued)
+    }
+
+    pub(crate) fn smallest_grant(&self) -> u64 {
+        self.report.next_cost.min(self.unmet()).max(1)
+    }
+
+    /// Returns the part of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node returns a
+    /// remainder, so it gets a part only for its queue, or if no recall can add to it.
+    pub(crate) fn share(&self, wanted: u64, free: u64, is_final: bool) -> u64 {
+        let cost = self.smallest_grant();
+        if wanted <= free {
+            wanted
+        } else if !self.report.has_mixed_costs {
+            free - free % cost
+        } else if cost <= free && (is_final || self.report.has_queued) {
+            free
+        } else {
+            0
+        }
+    }
+
+    pub(crate) fn grant(&mut self, amount: u64) {
+        self.granted = self.granted.saturating_add(amount);
+        self.overdue = self.overdue.saturating_sub(amount);
+        self.needs_answer = true;
+    }
+
+    /// Denies `amount` of the demand, up to the report `serial`.
+    pub(crate) fn deny(&mut self, amount: u64, serial: u64) {
+        if amount == 0 || !self.needs_decision() {
+            return;
+        }
+        (self.denied_before, self.needs_answer) = (serial, true);
+        if !self.report.has_queued {
+            self.report.wanted -= amount.min(self.unmet());
+        }
+        self.report.needs_decision &= serial < self.report.serial;
+        self.overdue = 0;
+    }
+}

@@ -1,0 +1,425 @@
+//! The arbiter's side of one token bucket or concurrency limit. Pure.
+//!
+//! It runs the single-node algorithm. Invariant: it grants only what is left after the leases of all nodes, and a node
+//! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round (`rounds`).
+
+mod entry;
+mod rounds;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use self::rounds::Round;
+use super::claim::SAVED_FROM;
+use super::message::{PoolGrant, PoolReport};
+use crate::gossip::codec::LeaseMessage;
+use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::window::ledger::Cluster;
+use crate::lease::window::size;
+use crate::table::register::Registers;
+use entry::Entry;
+use weir_rules::{Now, UnixMillis};
+
+/// Nodes return unused slots and tokens for this long after a request last had to wait for them. A node that has not reported
+/// for as long counts with at least an implicit lease, to which it can have returned in a partition that this node has not noticed.
+const CONTENTION_LASTS: Duration = Duration::from_secs(1);
+/// Nodes with slots or holds are polled after this much silence, in case they have moved to another arbiter.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The messages to send.
+pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct PoolLedger {
+    /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
+    shape: Shape,
+    /// Includes the leased tokens that are not known to be spent.
+    balance: Balance,
+    /// When the bucket is full, by the last level that was pushed at once.
+    pushed: UnixMillis,
+    /// Sorted by node.
+    entries: Vec<Entry>,
+    /// The nodes with waiting requests, which are served in turn.
+    queue: VecDeque<OriginIndex>,
+    /// The cost of the requests that the last allocation left in the rule's queues.
+    queued: u64,
+    /// Another arbiter may have served this key recently.
+    is_successor: bool,
+    round: Option<Round>,
+    next_round_at: Duration,
+    contended_until: Duration,
+    /// A round has ended in this busy period.
+    has_recalled: bool,
+}
+
+/// The cluster as the arbiter of a pool sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct PoolCluster<'a> {
+    pub(crate) cluster: Cluster<'a>,
+    /// The nodes that do not answer, but whose requests may still hold slots.
+    pub(crate) suspects: &'a [OriginIndex],
+    /// Returns the slots or holds that a node has reported to this one as its standby.
+    pub(crate) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
+}
+
+impl PoolLedger {
+    pub(crate) fn new(shape: Shape, is_successor: bool) -> Self {
+        Self {
+            shape,
+            is_successor,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    /// Applies a change of a bucket at `now`.
+    pub(crate) fn resize(&mut self, shape: Shape, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape != shape && shape.is_bucket() {
+            let former = std::mem::replace(&mut self.shape, shape);
+            self.balance.refill(former, self.queued, now);
+            self.balance.resize(former, shape);
+            self.save(registers, Duration::ZERO, now);
+        }
+    }
+
+    /// Reads the register of a bucket.
+    pub(crate) fn load(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape.is_bucket() {
+            self.balance.merge(self.shape, registers.level(now));
+        }
+    }
+
+    /// Writes the register of a bucket, as [`Registers::save`] does.
+    pub(crate) fn save(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
+        if self.shape.is_bucket() {
+            registers.save(&mut self.balance, self.shape, horizon, now);
+        }
+    }
+
+    /// Returns whether peers need the level at once, and records that: it outlasts a `timeout` of this node and has fallen
+    /// significantly, or it determines their `Retry-After`.
+    pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
+        let (level, shape) = (self.balance.without_holds(), self.shape);
+        let is_empty = level.wait_for(shape, 1) > SAVED_FROM;
+        let (full_at, step) = (
+            level.full_at(shape),
+            shape.refill_time(shape.significant() * u64::from(!is_empty)),
+        );
+        let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed.max(now).plus(step);
+        if is_urgent || full_at < self.pushed {
+            self.pushed = full_at;
+        }
+        is_urgent
+    }
+
+    /// Another arbiter may have served this key since the last reports.
+    pub(crate) fn take_over(&mut self) {
+        self.is_successor = true;
+        self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
+        if self.round.take().is_some() {
+            self.entries.iter_mut().for_each(|entry| entry.overdue = 0);
+        }
+    }
+
+    pub(crate) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
+        let at = self.position(node).unwrap_or_else(|at| {
+            self.entries.insert(at, Entry::new(node));
+            at
+        });
+        let entry = &mut self.entries[at];
+        if report.serial <= entry.report.serial {
+            return;
+        }
+        // A node without requests still reports the limit that the client had before a change.
+        let has_changed = entry.report.serial > 0 && entry.report.shape != report.shape;
+        if !report.shape.is_bucket() && (report.wanted > 0 || has_changed) {
+            self.shape = report.shape;
+        }
+        entry.set_report(report);
+        entry.reported_at = now.monotonic;
+        entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
+        // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
+        if std::mem::take(&mut entry.is_stale) && self.is_successor && report.shape == self.shape {
+            // That arbiter has used the refill since then for the costs of other nodes.
+            entry.spent_at = now.wall;
+            let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
+            self.balance
+                .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
+        }
+        if entry.unmet() > 0 && !self.queue.contains(&node) {
+            self.queue.push_back(node);
+        }
+    }
+
+    /// `node` is gone, with its slots and holds.
+    pub(crate) fn forget(&mut self, node: OriginIndex) {
+        self.entries.retain(|entry| entry.node != node);
+        self.queue.retain(|queued| *queued != node);
+    }
+
+    /// Grants, recalls and denies. Returns when it must run again.
+    pub(crate) fn allocate(
+        &mut self,
+        mut view: PoolCluster<'_>,
+        now: Now,
+        messages: &mut Messages,
+    ) -> Option<Duration> {
+        // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
+        let lagging = view.cluster.lagging;
+        if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node)) {
+            view.cluster.lagging = &[];
+        }
+        self.account(view.cluster, now.wall);
+        self.mark_quiet_nodes(view.cluster, now.monotonic);
+        let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
+        let (mut free, is_overcommitted) = self.free(view);
+        let is_final = is_round_over || !self.has_unused(view.cluster);
+        self.serve(&mut free, is_final, view.cluster);
+        if !self.queue.is_empty() || is_overcommitted {
+            self.contended_until = now.monotonic + CONTENTION_LASTS;
+        }
+        let is_contended = now.monotonic < self.contended_until;
+        if is_round_over {
+            self.end_round(view.cluster, now.monotonic);
+        }
+        self.has_recalled &= is_contended;
+        self.deny_without_round(view.cluster);
+        let wants_round = self.wants_round(view.cluster, is_overcommitted, now.monotonic);
+        if wants_round && now.monotonic >= self.next_round_at {
+            self.start_round(view.cluster, now.monotonic, messages);
+        }
+        let may_keep =
+            !is_contended && self.round.is_none() && self.balance.has_plenty(self.shape, view.cluster.nodes);
+        self.queued = self
+            .entries
+            .iter()
+            .map(Entry::queued)
+            .fold(0, u64::saturating_add);
+        self.answer(free, may_keep, view.cluster, messages);
+        self.next_timeout(wants_round, view, now.monotonic)
+    }
+
+    /// Brings a bucket up to `now`, with the costs and holds of the last reports. A successor first collects the levels of all
+    /// nodes, because a lower one would replace those costs.
+    fn account(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
+        let (shape, queued) = (self.shape, self.queued);
+        if !self.has_unknown(cluster) {
+            for entry in &mut self.entries {
+                // Tokens that were spent a while ago have partly been refilled.
+                self.balance.refill_until(shape, queued, entry.spent_at.min(now));
+                entry.account(&mut self.balance, shape);
+            }
+        }
+        let open = self.entries.iter().map(|entry| entry.holds);
+        self.balance.keep_holds(shape, open.fold(0, u64::saturating_add));
+        self.balance.refill(shape, queued, now);
+    }
+
+    /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.
+    fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
+        if self.round.is_some() {
+            return;
+        }
+        for entry in &mut self.entries {
+            entry.is_quiet = now >= entry.reported_at + CONTENTION_LASTS && cluster.is_prompt(entry.node);
+        }
+    }
+
+    /// Returns the cost of the queued requests of other nodes that are served before the last one of `entry`.
+    fn queued_ahead(&self, entry: &Entry) -> u64 {
+        let (mut turns, mut ahead) = (entry.queued(), 0_u64);
+        for other in self.queue.iter().filter_map(|node| self.entry(*node)) {
+            if other.node == entry.node {
+                turns = turns.saturating_sub(entry.smallest_grant());
+            } else {
+                ahead = ahead.saturating_add(other.queued().min(turns));
+            }
+        }
+        ahead
+    }
+
+    /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
+    fn free(&self, view: PoolCluster<'_>) -> (u64, bool) {
+        let size = if self.shape.is_bucket() {
+            self.balance.tokens(self.shape)
+        } else {
+            self.shape.capacity
+        };
+        let leased = self.leased(view);
+        let free = if self.has_unknown(view.cluster) {
+            0
+        } else {
+            size.saturating_sub(leased)
+        };
+        (free, leased > size)
+    }
+
+    fn leased(&self, view: PoolCluster<'_>) -> u64 {
+        let (cluster, implicit) = (
+            view.cluster,
+            size::implicit(self.shape.capacity, view.cluster.nodes),
+        );
+        let lease = |&node: &OriginIndex| {
+            let has_no_report =
+                self.is_unknown(node) || self.shape.is_bucket() && view.suspects.contains(&node);
+            // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
+            let written_off =
+                self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_prompt(node));
+            let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
+            (self.lease_of(node, cluster) - written_off).max(known_as_standby)
+        };
+        cluster
+            .reachable
+            .iter()
+            .chain(view.suspects)
+            .map(lease)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
+    /// requests wait for.
+    fn is_unknown(&self, node: OriginIndex) -> bool {
+        self.is_successor
+            && !(self.shape.is_bucket() && self.queue.is_empty())
+            && self.entry(node).is_none_or(|entry| entry.is_stale)
+    }
+
+    fn has_unknown(&self, cluster: Cluster<'_>) -> bool {
+        self.is_successor && cluster.prompt().any(|node| self.is_unknown(node))
+    }
+
+    /// Returns the slots that `node` may be using, or the tokens that it may still spend.
+    fn lease_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
+        let held = self.entry(node).map_or(0, |entry| entry.slots(self.shape));
+        held.saturating_add(self.unused_of(node, cluster))
+    }
+
+    fn unused_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
+        let implicit = size::implicit(self.shape.capacity, cluster.nodes);
+        match self.entry(node) {
+            Some(entry) if entry.is_closed => entry.unused().max(implicit),
+            Some(entry) if entry.is_quiet => {
+                let rest = implicit.saturating_sub(entry.slots(self.shape));
+                entry.unused().max(rest)
+            }
+            Some(entry) => entry.unused(),
+            None => implicit,
+        }
+    }
+
+    /// Serves the waiting requests from `free`: those that preceded the round first, and the nodes in turn.
+    fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
+        for is_overdue in [true, false] {
+            let mut skipped = 0;
+            while let Some(&node) = self.queue.get(skipped) {
+                let at = self.position(node).ok().filter(|at| {
+                    self.entries[*at].unmet() > 0 && cluster.reachable.binary_search(&node).is_ok()
+                });
+                let Some(entry) = at.map(|at| &mut self.entries[at]) else {
+                    self.queue.remove(skipped);
+                    continue;
+                };
+                let wanted = if is_overdue { entry.overdue } else { entry.unmet() };
+                let amount = entry.share(wanted, *free, is_final);
+                if amount > 0 {
+                    *free -= amount;
+                    entry.grant(amount);
+                    entry.account(&mut self.balance, self.shape);
+                    self.queue.remove(skipped);
+                    self.queue.push_back(node);
+                } else {
+                    // Cheaper requests must not starve an expensive one in the rule's queue.
+                    *free *= u64::from(is_overdue || !entry.report.has_queued);
+                    skipped += 1;
+                }
+            }
+        }
+    }
+
+    /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
+    fn answer(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
+        let (shape, available) = (self.shape, free);
+        let implicit = size::implicit(shape.capacity, cluster.nodes);
+        let slots = self.entries.iter().map(|entry| entry.slots(shape));
+        let slots = slots.fold(0, u64::saturating_add);
+        for at in 0..self.entries.len() {
+            if !self.entries[at].needs_answer {
+                continue;
+            }
+            // During a round, the queues include the requests that the recalled tokens will serve.
+            let ahead = self.queued_ahead(&self.entries[at]) * u64::from(self.round.is_none());
+            let entry = &mut self.entries[at];
+            let lacking = implicit.saturating_sub(entry.unused());
+            if may_keep && lacking <= free {
+                free -= lacking;
+                entry.grant(lacking);
+            }
+            entry.needs_answer = false;
+            entry.is_closed =
+                entry.report.is_closing && (implicit == 0 || may_keep && entry.unused() >= implicit);
+            // Nodes apply a change of the rate at different times.
+            let [nanos_to_full, held] = self.balance.to_nanos(entry.report.shape, ahead);
+            let grant = PoolGrant {
+                serial: entry.report.serial,
+                term: entry.report.term,
+                granted: entry.granted,
+                charged: entry.charged,
+                nanos_to_full,
+                others: if shape.is_bucket() {
+                    held
+                } else {
+                    slots.saturating_sub(entry.slots(shape))
+                },
+                denied_before: std::mem::take(&mut entry.denied_before),
+                available,
+                may_keep,
+                is_closed: entry.is_closed,
+            };
+            messages.push((entry.node, LeaseMessage::PoolGrant(grant)));
+        }
+    }
+
+    fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
+        let mut waiting = self.queue.iter().filter_map(|node| self.entry(*node));
+        let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued() > 0);
+        let refill = first.map(|first| {
+            let tokens = self.leased(view).saturating_add(first.smallest_grant());
+            now + self
+                .balance
+                .wait_for(self.shape, tokens)
+                .max(Duration::from_millis(1))
+        });
+        let audit = self.audit_at().filter(|_| self.round.is_none() && !wants_round);
+        [self.round_timeout(wants_round), refill, audit]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
+    fn audit_at(&self) -> Option<Duration> {
+        let may_have_slots =
+            |entry: &Entry| !self.shape.is_bucket() && !entry.is_closed && entry.report.term > 0;
+        let open = self
+            .entries
+            .iter()
+            .filter(|entry| entry.holds > 0 || may_have_slots(entry));
+        let oldest = open.map(|entry| entry.reported_at).min()?;
+        Some(oldest.max(self.next_round_at) + AUDIT_INTERVAL)
+    }
+
+    fn position(&self, node: OriginIndex) -> Result<usize, usize> {
+        self.entries.binary_search_by_key(&node, |entry| entry.node)
+    }
+
+    fn entry(&self, node: OriginIndex) -> Option<&Entry> {
+        self.position(node).ok().map(|at| &self.entries[at])
+    }
+}

@@ -1,0 +1,151 @@
+//! The rounds in which the arbiter of a pool recalls leases, and the denials that follow them. Pure.
+//!
+//! Slots can be released at any time, so a denial needs a round that began after the request arrived. In the first round
+//! of a busy period a client can finish on one node and reuse a leased slot of another, and be counted twice. From then on
+//! nodes return every slot, so later rounds are conclusive.
+
+use std::time::Duration;
+
+use super::entry::Entry;
+use super::{Messages, PoolLedger};
+use crate::gossip::codec::LeaseMessage;
+use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::backoff;
+use crate::lease::pool::message::PoolRecall;
+use crate::lease::window::ledger::Cluster;
+
+/// Bounds the messages that a flood of denied requests causes on a fast network.
+const ROUND_INTERVAL: Duration = Duration::from_millis(4);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Round {
+    id: u64,
+    pending: Vec<OriginIndex>,
+    attempts: u32,
+    retry_at: Duration,
+}
+
+impl PoolLedger {
+    /// Denies the requests for tokens that no recall can serve.
+    pub(super) fn deny_without_round(&mut self, cluster: Cluster<'_>) {
+        if !self.shape.is_bucket() || self.queue.is_empty() {
+            return;
+        }
+        let tokens = self.balance.tokens(self.shape);
+        let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
+        for entry in &mut self.entries {
+            if !has_holders || tokens < entry.report.next_cost {
+                entry.deny(entry.unmet(), entry.report.serial);
+            }
+        }
+    }
+
+    pub(super) fn has_unused(&self, cluster: Cluster<'_>) -> bool {
+        cluster.prompt().any(|node| self.unused_of(node, cluster) > 0)
+    }
+
+    pub(super) fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
+        let is_short = !self.queue.is_empty() || is_overcommitted;
+        let has_stale_slots = !self.shape.is_bucket()
+            && (is_short && !self.has_recalled || self.entries.iter().any(Entry::needs_decision));
+        self.round.is_none()
+            && (has_stale_slots
+                || self.audit_at().is_some_and(|at| at <= now)
+                || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
+    }
+
+    pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
+        for entry in &mut self.entries {
+            entry.overdue = if entry.needs_decision() { entry.unmet() } else { 0 };
+            entry.overdue_serial = entry.report.serial;
+        }
+        let holds = |node: &OriginIndex| {
+            let has_holds = self.entry(*node).is_some_and(|entry| entry.holds > 0);
+            has_holds || self.lease_of(*node, cluster) > 0 || self.is_unknown(*node)
+        };
+        let id = u64::try_from(now.as_micros())
+            .unwrap_or(u64::MAX)
+            .max(self.last_round() + 1);
+        self.round = Some(Round {
+            id,
+            pending: cluster.prompt().filter(holds).collect(),
+            attempts: 0,
+            retry_at: now,
+        });
+        self.next_round_at = now + ROUND_INTERVAL;
+        self.send_recalls(cluster, now, messages);
+    }
+
+    /// Two rounds can start within a microsecond.
+    fn last_round(&self) -> u64 {
+        let rounds = self.entries.iter().map(|entry| entry.report.round);
+        rounds.max().unwrap_or(0).min(u64::MAX - 1)
+    }
+
+    /// Repeats the recalls that are due. Returns whether the round has just ended.
+    pub(super) fn continue_round(
+        &mut self,
+        cluster: Cluster<'_>,
+        now: Duration,
+        messages: &mut Messages,
+    ) -> bool {
+        let Some(mut round) = self.round.take() else {
+            return false;
+        };
+        round.pending.retain(|node| {
+            let has_answered = self
+                .entry(*node)
+                .is_some_and(|entry| entry.report.round == round.id);
+            !has_answered && cluster.is_prompt(*node)
+        });
+        let is_over = round.pending.is_empty();
+        if !is_over {
+            self.round = Some(round);
+            self.send_recalls(cluster, now, messages);
+        }
+        is_over
+    }
+
+    fn send_recalls(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
+        let Some(round) = &mut self.round else {
+            return;
+        };
+        let retry_at = now + backoff(cluster.retry_interval, round.attempts);
+        if now < round.retry_at {
+            // A node that has just joined ignores recalls until it knows this one, and has a long interval until it is measured.
+            round.retry_at = round.retry_at.min(retry_at);
+            return;
+        }
+        let recall = LeaseMessage::PoolRecall(PoolRecall {
+            shape: self.shape,
+            round: round.id,
+        });
+        messages.extend(round.pending.iter().map(|node| (*node, recall)));
+        (round.retry_at, round.attempts) = (retry_at, round.attempts + 1);
+    }
+
+    /// Denies the demand that preceded the round, unless another round can still serve it.
+    pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
+        // A recall can overtake a grant, whose tokens the next round returns.
+        let has_all_tokens = self.shape.is_bucket() && !self.has_unused(cluster);
+        let is_conclusive = (self.has_recalled || has_all_tokens) && !self.has_unknown(cluster);
+        self.has_recalled = true;
+        for entry in &mut self.entries {
+            let overdue = std::mem::take(&mut entry.overdue);
+            if is_conclusive {
+                entry.deny(overdue, entry.overdue_serial);
+            }
+        }
+        if !is_conclusive {
+            self.next_round_at = now;
+        }
+    }
+
+    /// Returns when the current round repeats its recalls, or the next one may start.
+    pub(super) fn round_timeout(&self, wants_round: bool) -> Option<Duration> {
+        match &self.round {
+            Some(round) => Some(round.retry_at),
+            None => wants_round.then_some(self.next_round_at),
+        }
+    }
+}

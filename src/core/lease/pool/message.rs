@@ -1,0 +1,112 @@
+//! The messages between the holders of a pool and its arbiter (docs/internals/protocol.md, §16).
+//!
+//! A report is a complete snapshot, and grants are cumulative, so loss, duplication and reordering are harmless.
+
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
+use bincode::{Decode, Encode};
+
+use crate::lease::bucket::balance::Shape;
+
+/// The largest [`PoolReport::idle_millis`].
+pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
+
+/// The state of a pool on one node. The newest report replaces all earlier ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolReport {
+    pub(crate) shape: Shape,
+    /// Increases with every report and every request of the node.
+    pub(crate) serial: u64,
+    /// Identifies the account. Zero in a report to a node that is not the sender's arbiter: the answer to its recall, or
+    /// without a `round`, an arbiter's own slots for its standby.
+    pub(crate) term: u64,
+    /// Of the last recall that the node received.
+    pub(crate) round: u64,
+    /// Slots in use, or tokens that have been spent or are held.
+    pub(crate) used: i64,
+    /// The last [`PoolGrant::charged`] that it has received.
+    pub(crate) charged: i64,
+    /// Slots or tokens that the node may use without asking.
+    pub(crate) unused: u64,
+    /// The highest [`PoolGrant::granted`] that it has received in this term.
+    pub(crate) granted: u64,
+    /// The cost of all waiting requests, and of the next: the first in the rule's queue, or else the cheapest.
+    pub(crate) wanted: u64,
+    pub(crate) next_cost: u64,
+    /// The level as it knows it, including its own final costs.
+    pub(crate) nanos_to_full: u64,
+    /// The time since it last spent a token.
+    pub(crate) idle_millis: u64,
+    pub(crate) has_mixed_costs: bool,
+    /// Some waiting requests are in the rule's queue.
+    pub(crate) has_queued: bool,
+    /// Some are not, and need a decision now.
+    pub(crate) needs_decision: bool,
+    /// The node wants to return to its implicit lease.
+    pub(crate) is_closing: bool,
+    pub(crate) refunds: Refunds,
+}
+
+impl PoolReport {
+    /// Returns the final costs of the node.
+    pub(crate) fn spent(&self) -> i64 {
+        self.used.wrapping_sub(self.refunds.pending.cast_signed())
+    }
+}
+
+/// The holds on a bucket: the tokens of requests that another limit can deny, or whose cost is not known yet.
+///
+/// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct Refunds {
+    /// The part of [`PoolReport::used`] that is held.
+    pub(crate) pending: u64,
+    /// All tokens that holds have returned.
+    pub(crate) refunded: u64,
+}
+
+impl Encode for Refunds {
+    fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
+        Ok(())
+    }
+}
+
+impl<Context> Decode<Context> for Refunds {
+    fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
+        Ok(Self::default())
+    }
+}
+
+bincode::impl_borrow_decode!(Refunds);
+
+/// The answer of an arbiter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolGrant {
+    /// Of the newest report that the arbiter has.
+    pub(crate) serial: u64,
+    pub(crate) term: u64,
+    /// All slots or tokens granted in this term.
+    pub(crate) granted: u64,
+    /// The final costs of this node that the level includes.
+    pub(crate) charged: i64,
+    /// The level: the time until the bucket is full, without its holds.
+    pub(crate) nanos_to_full: u64,
+    /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other nodes
+    /// before this one's is empty.
+    pub(crate) others: u64,
+    /// Requests older than this serial number are denied if they cost more than `available`.
+    pub(crate) denied_before: u64,
+    pub(crate) available: u64,
+    /// The node may keep unused slots and tokens. Otherwise it returns them at once.
+    pub(crate) may_keep: bool,
+    /// The node holds exactly an implicit lease.
+    pub(crate) is_closed: bool,
+}
+
+/// An arbiter's request to return all unused slots or tokens, and to report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolRecall {
+    pub(crate) shape: Shape,
+    pub(crate) round: u64,
+}

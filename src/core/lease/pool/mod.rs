@@ -1,0 +1,350 @@
+//! Pools: the token buckets and concurrency limits of all keys on this node (docs/internals/adr/0043).
+//!
+//! In reading order: `balance` (bucket arithmetic), `state` (one key), `claim` (one request), `message` (the lease protocol,
+//! whose arbiter is in `replication/lease`). This file has the bounded table. Request threads and the gossip thread lock
+//! one of its shards for the update of a single key.
+
+pub(super) mod arbiter;
+mod claim;
+mod holder;
+mod ledger;
+mod message;
+#[cfg(test)]
+mod model;
+mod state;
+mod waiters;
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use self::state::Urgency;
+use super::bucket::shape::{Bucket, Buckets, client_shape};
+use crate::table::Counters;
+use crate::table::register::Registers;
+use arc_swap::ArcSwap;
+use crossbeam_queue::SegQueue;
+use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
+
+pub use self::claim::Permit;
+pub(crate) use self::claim::{Claim, PoolRef, Reading, SAVED_FROM, Wait};
+pub(crate) use self::message::{IDLE_MILLIS_MAX, PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(crate) use self::state::{ANSWER_LASTS, Pool, Progress, Queue, Sharing};
+pub(crate) use super::bucket::balance::{Balance, Shape};
+
+const SHARDS: usize = 64;
+/// A pool takes about four times the memory of a counter row.
+const ROWS_PER_POOL: u32 = 4;
+/// A small `limits.max_keys` must not limit the number of keys with requests in flight.
+const POOLS_PER_SHARD_MIN: usize = 1 << 10;
+/// Old pools that each new one checks for removal: normally, and in a full shard.
+const SWEPT_PER_INSERT: usize = 2;
+const SWEPT_WHEN_FULL: usize = 32;
+
+/// One key of one limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct PoolKey {
+    pub(crate) rule: RuleId,
+    pub(crate) key: KeyHash,
+}
+
+/// The parameters of the pools of one limit.
+#[derive(Clone, Copy)]
+pub(crate) struct PoolLimit {
+    pub(crate) shape: Shape,
+    pub(crate) mode: SyncMode,
+    /// The rule's family ID, if clients can have limits of their own.
+    pub(crate) client_limits: Option<RuleId>,
+}
+
+/// See the module.
+pub(crate) struct Pools {
+    shards: Box<[Mutex<Shard>]>,
+    shard_max: usize,
+    /// The source of tickets and of the serial numbers of reports.
+    serials: AtomicU64,
+    nodes: AtomicU64,
+    has_implicit: AtomicBool,
+    urgent: SegQueue<PoolKey>,
+    lazy: SegQueue<PoolKey>,
+    levels_dropped: AtomicU64,
+    buckets: ArcSwap<Buckets>,
+    /// The IDs that buckets had before a change of their period. Only the operator adds to them.
+    former_ids: Mutex<BTreeSet<RuleId>>,
+}
+
+#[derive(Default)]
+struct Shard {
+    pools: HashMap<PoolKey, Box<Entry>>,
+    /// Every key once, in the order of removal checks.
+    order: VecDeque<PoolKey>,
+}
+
+struct Entry {
+    pool: Pool,
+    /// Its limit was last in gossip mode.
+    is_gossip: bool,
+    /// The requests that refer to it.
+    claims: u32,
+    /// The most urgent list that it is in.
+    listed: Urgency,
+}
+
+impl Pools {
+    /// Returns a table that matches a counter table of `rows`.
+    pub(crate) fn new(rows: u32) -> Self {
+        Self {
+            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            shard_max: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
+            serials: AtomicU64::new(1),
+            nodes: AtomicU64::new(0),
+            has_implicit: AtomicBool::new(false),
+            urgent: SegQueue::new(),
+            lazy: SegQueue::new(),
+            levels_dropped: AtomicU64::new(0),
+            buckets: ArcSwap::default(),
+            former_ids: Mutex::default(),
+        }
+    }
+
+    /// Returns the most pools that the table holds.
+    pub(crate) fn capacity(&self) -> usize {
+        self.shard_max * SHARDS
+    }
+
+    /// Returns how many levels of buckets that were not full had room neither here nor in a register.
+    pub(crate) fn levels_dropped(&self) -> u64 {
+        self.levels_dropped.load(Relaxed)
+    }
+
+    pub(crate) fn note_dropped_level(&self) {
+        self.levels_dropped.fetch_add(1, Relaxed);
+    }
+
+    /// Returns the next serial number. Call it under the lock of a pool, so that its requests and reports are in order.
+    pub(crate) fn next_serial(&self) -> u64 {
+        self.serials.fetch_add(1, Relaxed)
+    }
+
+    /// Sets the number of nodes that share pools, and whether implicit leases apply.
+    pub(crate) fn set_sharing(&self, nodes: u64, has_implicit: bool) {
+        self.has_implicit.store(has_implicit, Relaxed);
+        if self.nodes.swap(nodes, Relaxed) == nodes {
+            return;
+        }
+        self.update_all(|_, entry| entry.pool.handle_membership(self.sharing(entry.is_gossip)));
+    }
+
+    fn update_all(&self, mut update: impl FnMut(PoolKey, &mut Entry)) {
+        for shard in &self.shards {
+            for (key, entry) in &mut lock(shard).pools {
+                update(*key, entry);
+                self.list(*key, entry);
+            }
+        }
+    }
+
+    /// Applies changed rules to the pools that are in use. `limit_of` returns `None` if a limit is gone.
+    pub(crate) fn set_limits(
+        &self,
+        limit_of: impl Fn(RuleId) -> Option<PoolLimit>,
+        counters: &Counters,
+        now: UnixMillis,
+    ) {
+        self.update_all(|key, entry| {
+            let Some(limit) = limit_of(key.rule) else {
+                return entry.pool.admit_all(now);
+            };
+            let shape = client_shape(limit.shape, limit.client_limits, counters, key.key, now);
+            let is_gossip = limit.mode == SyncMode::Gossip;
+            if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
+                entry.is_gossip = is_gossip;
+                entry.pool.refill_until(now);
+                entry.pool.resize(shape);
+                entry.pool.handle_membership(self.sharing(is_gossip));
+            }
+            // The register has been converted to the rule's shape. A client's limit converts it only in the next turn of gossip.
+            if !self.is_shared(is_gossip) && shape == limit.shape {
+                let registers = Registers::of_pool(counters, key, limit.mode);
+                entry.pool.load(registers, Sharing::default(), now);
+            }
+        });
+    }
+
+    /// Publishes the buckets of the current rules to the gossip thread.
+    pub(crate) fn set_buckets(&self, buckets: impl Iterator<Item = Bucket>) {
+        let buckets: Buckets = buckets.map(|bucket| (bucket.id, bucket)).collect();
+        if buckets != **self.buckets.load() {
+            self.buckets.store(Arc::new(buckets));
+        }
+    }
+
+    /// Returns the buckets of the current rules, unless those are `known`.
+    pub(crate) fn buckets_after(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
+        let buckets = self.buckets.load();
+        (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
+    }
+
+    /// Records that a bucket moves from one ID to another. Returns whether it has had the new one before.
+    pub(crate) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
+        let mut former_ids = self.former_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        former_ids.insert(from);
+        former_ids.remove(&to)
+    }
+
+    /// Records all levels of `bucket` in its registers, however soon they refill.
+    pub(crate) fn save_levels(&self, bucket: Bucket, counters: &Counters, now: UnixMillis) {
+        self.update_all(|key, entry| {
+            if key.rule == bucket.id {
+                entry.pool.resize(bucket.shape_of(counters, key.key, now));
+                entry
+                    .pool
+                    .hand_over(Registers::of_pool(counters, key, bucket.mode), now);
+            }
+        });
+    }
+
+    /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
+    pub(crate) fn restart_all(&self) {
+        self.update_all(|_, entry| entry.pool.restart());
+    }
+
+    pub(crate) fn has_urgent(&self) -> bool {
+        !self.urgent.is_empty()
+    }
+
+    /// Returns the pools that the arbiter must hear of now, or by this tick, in key order.
+    pub(crate) fn take_unreported(&self, is_tick: bool) -> Vec<PoolKey> {
+        let list = if is_tick { &self.lazy } else { &self.urgent };
+        let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// Calls `work` on a pool for the gossip thread. `new` creates a missing pool.
+    pub(crate) fn with<T>(
+        &self,
+        key: PoolKey,
+        new: Option<(Shape, UnixMillis)>,
+        work: impl FnOnce(&mut Pool, Sharing) -> T,
+    ) -> Option<T> {
+        let mut shard = self.shard(key);
+        let entry = match new {
+            Some((shape, now)) => self.entry(&mut shard, key, shape, now)?,
+            None => shard.pools.get_mut(&key)?,
+        };
+        let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
+        if entry.pool.unreported() < entry.listed {
+            entry.listed = Urgency::Never;
+        }
+        self.list(key, entry);
+        Some(result)
+    }
+
+    /// Calls `visit` for every pool with the slots in use, and the requests in the rule's queue.
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
+        for shard in &self.shards {
+            for (key, entry) in &lock(shard).pools {
+                visit(*key, entry.pool.held(), entry.pool.queued());
+            }
+        }
+    }
+
+    pub(crate) fn is_shared(&self, is_gossip: bool) -> bool {
+        self.sharing(is_gossip).is_shared()
+    }
+
+    fn sharing(&self, is_gossip: bool) -> Sharing {
+        Sharing {
+            nodes: if is_gossip { self.nodes.load(Relaxed) } else { 0 },
+            has_implicit: self.has_implicit.load(Relaxed),
+            ..Sharing::default()
+        }
+    }
+
+    /// Lists a pool for the gossip thread if necessary. Returns whether that thread must be woken.
+    fn list(&self, key: PoolKey, entry: &mut Entry) -> bool {
+        let urgency = entry.pool.unreported();
+        let is_urgent = urgency == Urgency::Now;
+        if urgency > entry.listed {
+            entry.listed = urgency;
+            if is_urgent { &self.urgent } else { &self.lazy }.push(key);
+        }
+        // A request that was dropped may have listed it, without waking that thread.
+        is_urgent
+    }
+
+    /// Returns the entry of `key`, creating it if the shard has room.
+    fn entry<'s>(
+        &self,
+        shard: &'s mut Shard,
+        key: PoolKey,
+        shape: Shape,
+        now: UnixMillis,
+    ) -> Option<&'s mut Entry> {
+        if !shard.pools.contains_key(&key) {
+            for _ in 0..SWEPT_PER_INSERT {
+                shard.sweep(|pool| pool.is_idle(now));
+            }
+            for _ in 0..SWEPT_WHEN_FULL {
+                if shard.pools.len() < self.shard_max {
+                    break;
+                }
+                // The arbiter polls the holders of slots, and the level of a bucket is in its register unless it is nearly full.
+                if let Some(dropped) = shard.sweep(|_| true)
+                    && dropped.has_unsaved_level(now)
+                    && !self.sharing(dropped.is_gossip).is_shared()
+                {
+                    self.note_dropped_level();
+                }
+            }
+            if shard.pools.len() >= self.shard_max {
+                return None;
+            }
+            shard.order.push_back(key);
+        }
+        let entry = shard.pools.entry(key).or_insert_with(|| {
+            Box::new(Entry {
+                pool: Pool::new(shape),
+                is_gossip: true,
+                claims: 0,
+                listed: Urgency::Never,
+            })
+        });
+        Some(entry)
+    }
+
+    fn shard(&self, key: PoolKey) -> MutexGuard<'_, Shard> {
+        lock(&self.shards[key.key.0 as usize % SHARDS])
+    }
+}
+
+impl Entry {
+    fn has_unsaved_level(&self, now: UnixMillis) -> bool {
+        let full_at = self.pool.full_at();
+        now < full_at && full_at <= now.plus(SAVED_FROM)
+    }
+}
+
+impl Shard {
+    /// Removes and returns the next pool in order if no request refers to it and it `may_go`.
+    fn sweep(&mut self, may_go: impl Fn(&Pool) -> bool) -> Option<Box<Entry>> {
+        let key = self.order.pop_front()?;
+        let is_removable = self
+            .pools
+            .get(&key)
+            .is_none_or(|entry| entry.claims == 0 && may_go(&entry.pool));
+        if is_removable {
+            return self.pools.remove(&key);
+        }
+        self.order.push_back(key);
+        None
+    }
+}
+
+fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
+    // No update panics halfway.
+    shard.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,309 @@
+//! The holder's side of the lease of a pool: reports, grants and recalls. Pure.
+
+use std::time::Duration;
+
+use super::{Pool, Sharing, Urgency};
+use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
+use crate::lease::window::size;
+use weir_rules::UnixMillis;
+
+/// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
+const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// An explicit lease.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Account {
+    /// The serial number of its first report; zero before that.
+    term: u64,
+    unused: u64,
+    granted: u64,
+    may_keep: bool,
+    round: u64,
+    /// The serial numbers of the newest report, and of the newest that was answered.
+    sent: u64,
+    acknowledged: u64,
+}
+
+impl Account {
+    pub(super) fn new(unused: u64) -> Self {
+        Self {
+            unused,
+            may_keep: true,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn unused(&self) -> u64 {
+        self.unused
+    }
+
+    pub(super) fn may_keep(&self) -> bool {
+        self.may_keep
+    }
+
+    pub(super) fn consume(&mut self, amount: u64) {
+        self.unused = self.unused.saturating_sub(amount);
+    }
+
+    /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
+    pub(super) fn release(&mut self, slots: u64) -> bool {
+        self.unused = self.unused.saturating_add(if self.may_keep { slots } else { 0 });
+        self.may_keep
+    }
+}
+
+impl Pool {
+    pub(crate) fn has_account(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// Returns whether the arbiter must hear of the pool now, or by the next tick if this `is_tick`.
+    pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
+        self.unreported >= if is_tick { Urgency::NextTick } else { Urgency::Now }
+    }
+
+    /// Returns whether a report is unacknowledged or requests wait, so that reports must be repeated.
+    pub(crate) fn awaits_answer(&self) -> bool {
+        self.waiters.len() > 0 || !self.is_acknowledged()
+    }
+
+    /// Returns whether no decision depends on its report: the arbiter knows its queued requests, or none waits or has a slot.
+    pub(crate) fn is_parked(&self) -> bool {
+        let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(Account::may_keep);
+        is_idle || self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
+    }
+
+    /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
+    pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<u64> {
+        // A slow arbiter may also get no further turn to report the tokens that it has granted to itself.
+        let is_at_risk = self.has_holds || self.refunds.pending > self.shape.significant();
+        let unused = self.account.as_ref()?.unused;
+        let amount = if self.shape.is_bucket() {
+            self.refunds.pending * u64::from(is_at_risk)
+        } else {
+            self.held() + unused
+        };
+        (amount > size::implicit(self.shape.capacity, sharing.nodes)).then_some(amount)
+    }
+
+    fn is_in_use(&self) -> bool {
+        self.waiters.len() > 0 || self.held() > 0 || self.refunds.pending > 0
+    }
+
+    fn is_acknowledged(&self) -> bool {
+        self.account
+            .as_ref()
+            .is_none_or(|account| account.acknowledged >= account.sent)
+    }
+
+    /// Returns when to ask for the implicit lease again; `None` while it is in use.
+    pub(crate) fn close_after(&self) -> Option<Duration> {
+        let half_full = self.balance.wait_for(self.shape, self.shape.capacity.div_ceil(2));
+        (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
+    }
+
+    /// Returns the next report. If it `may_close`, it asks for the implicit lease where nothing speaks against it.
+    pub(crate) fn report(
+        &mut self,
+        serial: u64,
+        may_close: bool,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> PoolReport {
+        self.update(self.shape, now);
+        let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
+        let is_closing = may_close && !self.is_in_use();
+        let implicit = size::implicit(self.shape.capacity, sharing.nodes);
+        let account = self.open(sharing);
+        if has_waiters {
+            // The rest is too small for the first of them.
+            account.unused = 0;
+        } else if is_closing || is_bucket {
+            account.unused = account.unused.min(implicit);
+        }
+        if account.term == 0 {
+            account.term = serial;
+        }
+        account.sent = serial;
+        let (term, round, unused, granted) = (account.term, account.round, account.unused, account.granted);
+        self.unreported = Urgency::Never;
+        PoolReport {
+            shape: self.shape,
+            serial,
+            term,
+            round,
+            used: self.used,
+            charged: self.charged,
+            unused,
+            granted,
+            wanted: self.waiters.cost(),
+            next_cost: self.waiters.next_cost(),
+            nanos_to_full: self.balance.to_nanos(self.shape, 0)[0],
+            idle_millis: now.0.saturating_sub(self.spent_at.0).min(IDLE_MILLIS_MAX),
+            has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
+            has_queued: self.waiters.queued() > 0,
+            needs_decision: self.waiters.queued() < self.waiters.len(),
+            is_closing,
+            refunds: self.refunds,
+        }
+    }
+
+    /// Returns the answer to a recall from a node that is not this node's arbiter.
+    pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
+        // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
+        // neither granted again nor charged twice when this node changes to the recalling arbiter.
+        let (mut balance, is_bucket) = (self.balance, self.shape.is_bucket());
+        balance.refill(self.shape, 0, now);
+        balance.charge(self.shape, self.charged.wrapping_sub(self.spent()).min(0));
+        PoolReport {
+            nanos_to_full: balance.to_nanos(self.shape, 0)[0],
+            shape: self.shape,
+            serial,
+            round,
+            unused: self.uncharged().min(self.shape.capacity) * u64::from(is_bucket),
+            used: self.held().cast_signed(),
+            ..PoolReport::default()
+        }
+    }
+
+    /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
+    pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: Sharing, now: UnixMillis) -> bool {
+        let (is_bucket, implicit) = (
+            self.shape.is_bucket(),
+            size::implicit(self.shape.capacity, sharing.nodes),
+        );
+        let Some(account) = self
+            .account
+            .as_mut()
+            .filter(|account| account.term == grant.term && grant.term > 0)
+        else {
+            return false;
+        };
+        let is_newest = grant.serial >= account.acknowledged && grant.granted >= account.granted;
+        let is_latest = grant.serial == account.sent;
+        let gained = grant.granted.saturating_sub(account.granted);
+        account.unused = account.unused.saturating_add(gained);
+        account.granted += gained;
+        if is_newest {
+            (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
+            (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
+        }
+        // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
+        let is_closed = (grant.is_closed || is_bucket && implicit == 0) && is_latest;
+        let kept_max = if account.may_keep { implicit } else { 0 };
+        let (unreported, used) = (self.unreported, self.used);
+        self.serve_fitting(sharing, now);
+        // The arbiter has accounted for the requests that were served.
+        self.unreported = unreported;
+        let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
+        if is_bucket && is_newest {
+            // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
+            let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
+            let uncharged = self.spent().wrapping_sub(self.charged).max(0).cast_unsigned() + returned;
+            let others = grant.others.saturating_sub(self.shape.refill_nanos(uncharged));
+            self.balance
+                .replace(self.shape, [grant.nanos_to_full, others], now);
+            self.balance
+                .charge(self.shape, self.spent().wrapping_sub(self.charged));
+            // The answer to an earlier report can be for a longer queue.
+            has_denied |= self.deny_hopeless(Duration::from_nanos(others) * u32::from(is_latest), now);
+        }
+        if is_bucket {
+            self.keep_unused(kept_max);
+        }
+        self.serve(sharing, now);
+        if is_bucket && self.used != used {
+            self.report_by(Urgency::NextTick);
+        }
+        let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
+        if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
+            self.report_by(Urgency::Now);
+        }
+        if self.account.as_ref().is_some_and(|account| !account.may_keep) {
+            self.keep_unused(0);
+        }
+        if is_closed && self.unreported == Urgency::Never && !self.is_in_use() {
+            (self.account, self.others) = (None, 0);
+            if grant.may_keep {
+                // The bucket is not contended, and the holds of other nodes may be refunded.
+                self.answered_at = None;
+            }
+        }
+        true
+    }
+
+    /// Serves the requests. Outside the rule's queue, cheap requests pass one that does not fit.
+    fn serve_fitting(&mut self, sharing: Sharing, now: UnixMillis) {
+        self.serve(sharing, now);
+        let unused = self.open(sharing).unused;
+        let cost = self.waiters.remove_fitting(unused);
+        if cost > 0 {
+            self.open(sharing).consume(cost);
+            self.spend(cost, now);
+        }
+    }
+
+    /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to `others`,
+    /// and the earlier ones for their part of it, because nodes are served in turn.
+    fn deny_hopeless(&mut self, others: Duration, now: UnixMillis) -> bool {
+        let (shape, total) = (self.shape, self.waiters.cost());
+        let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
+        let to_full = self.balance.without_holds().wait_for(shape, shape.capacity);
+        let to_empty = to_full.as_secs_f64() - shape.fill_time().as_secs_f64();
+        let per_token = shape.period_millis as f64 / 1_000.0 / shape.rate as f64;
+        let has_denied = self.waiters.deny_late(|waiter, ahead| {
+            let part = if total > waiter.cost {
+                ahead as f64 / (total - waiter.cost) as f64
+            } else {
+                1.0
+            };
+            let wait = to_empty + (ahead + waiter.cost) as f64 * per_token + others * part;
+            wait > waiter.deadline.since(now).as_secs_f64()
+        });
+        if has_denied {
+            self.report_by(Urgency::Now);
+        }
+        has_denied
+    }
+
+    /// Returns all unused slots and tokens, now and until a grant says otherwise. `round` is that of this node's arbiter.
+    pub(crate) fn handle_recall(&mut self, round: Option<u64>, sharing: Sharing) {
+        let account = self.open(sharing);
+        account.may_keep = false;
+        if let Some(round) = round {
+            account.round = round;
+            self.report_by(Urgency::Now);
+        }
+        self.keep_unused(0);
+    }
+
+    /// The arbiter has changed. Grants of the previous one no longer apply.
+    pub(crate) fn restart(&mut self) {
+        if let Some(account) = &mut self.account {
+            *account = Account::new(0);
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    /// The number of nodes or the limit has changed, and with it the implicit lease.
+    pub(crate) fn handle_membership(&mut self, sharing: Sharing) {
+        self.is_owner &= !sharing.is_shared();
+        if !sharing.is_shared() {
+            (self.account, self.unreported) = (None, Urgency::Never);
+            self.waiters.wake_first();
+        } else if self.waiters.len() > 0
+            || self.refunds.pending > 0
+            || self.account.is_none() && self.held() > size::implicit(self.shape.capacity, sharing.nodes)
+        {
+            self.report_demand(sharing);
+        }
+    }
+
+    /// Returns the unused slots or tokens beyond `most` to the arbiter.
+    pub(super) fn keep_unused(&mut self, most: u64) {
+        if let Some(account) = self.account.as_mut().filter(|account| account.unused > most) {
+            account.unused = most;
+            self.report_by(Urgency::Now);
+        }
+    }
+}

@@ -1,0 +1,504 @@
+//! One key of a token bucket or a concurrency limit on this node. Pure.
+//!
+//! Without peers it runs the exact single-node algorithm. With peers it spends only the slots or tokens that it has leased
+//! from the arbiter of the key; `account.rs` has that side.
+
+mod account;
+
+use std::task::Waker;
+use std::time::Duration;
+
+use self::account::Account;
+use super::claim::SAVED_FROM;
+use super::message::Refunds;
+use super::waiters::{Waiter, Waiters};
+use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::window::size;
+use crate::table::register::Registers;
+use weir_rules::UnixMillis;
+
+/// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
+/// may have returned tokens. Reports that no decision depends on are repeated no sooner.
+pub(crate) const ANSWER_LASTS: Duration = Duration::from_millis(250);
+/// Requests that wait for the arbiter of one key: as many as a node has connections.
+const WAITERS_MAX: usize = 1 << 16;
+
+/// How the nodes share a pool.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sharing {
+    /// Less than two if this node decides alone.
+    pub(crate) nodes: u64,
+    /// False shortly after a change of membership, until the arbiter has accounted for the new implicit leases.
+    pub(crate) has_implicit: bool,
+    pub(crate) round_trip: Duration,
+}
+
+impl Sharing {
+    pub(crate) fn is_shared(self) -> bool {
+        self.nodes > 1
+    }
+}
+
+/// The queue of a rule.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Queue {
+    pub(crate) wait: Duration,
+    pub(crate) requests_max: u64,
+}
+
+/// The state of a request for slots or tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Granted,
+    Denied,
+    /// It is woken when that changes, or must be polled again after the duration.
+    Waiting(Option<Duration>),
+}
+
+/// When the arbiter must hear of a pool.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Urgency {
+    #[default]
+    Never,
+    NextTick,
+    Now,
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Pool {
+    shape: Shape,
+    /// The costs of its requests are known only with their responses, so many holds are refunded.
+    pub(crate) has_holds: bool,
+    /// Slots in use, or tokens that have been spent or are held.
+    used: i64,
+    /// The part of the final costs that no arbiter still has to learn of.
+    charged: i64,
+    refunds: Refunds,
+    spent_at: UnixMillis,
+    /// With peers, an estimate: the arbiter's last word or the register, less the tokens taken here since.
+    balance: Balance,
+    /// This node decides alone, and `balance` has the level.
+    is_owner: bool,
+    /// The slots in use on other nodes, by the arbiter's last word.
+    others: u64,
+    answered_at: Option<UnixMillis>,
+    /// `None` under an implicit lease.
+    account: Option<Account>,
+    waiters: Waiters,
+    unreported: Urgency,
+}
+
+impl Pool {
+    pub(crate) fn new(shape: Shape) -> Self {
+        Self {
+            shape,
+            ..Self::default()
+        }
+    }
+
+    /// Brings the pool up to `now` under the current parameters of its limit.
+    pub(crate) fn update(&mut self, shape: Shape, now: UnixMillis) {
+        self.balance.refill(self.shape, self.queued_cost(), now);
+        self.resize(shape);
+    }
+
+    /// Refills the bucket until `then`, which may be a while ago.
+    pub(crate) fn refill_until(&mut self, then: UnixMillis) {
+        self.balance.refill_until(self.shape, self.queued_cost(), then);
+    }
+
+    /// Reads the register of a bucket, unless this node has a more recent level.
+    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
+        let is_current = if sharing.is_shared() {
+            self.knows_level(sharing, now)
+        } else {
+            self.is_owner
+        };
+        self.is_owner = !sharing.is_shared();
+        if !is_current && self.shape.is_bucket() {
+            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.merge(registers, now);
+        }
+    }
+
+    pub(crate) fn merge(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape.is_bucket() {
+            self.refill_until(now);
+            self.balance.merge(self.shape, registers.level(now));
+        }
+    }
+
+    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
+    pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.is_owner && self.shape.is_bucket() {
+            self.charged = self.spent();
+            registers.save(&mut self.balance, self.shape, SAVED_FROM, now);
+        }
+    }
+
+    /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
+    pub(crate) fn convert(&mut self, registers: Registers<'_>, [from, to]: [Shape; 2], now: UnixMillis) {
+        self.update(if self.is_owner { self.shape } else { from }, now);
+        self.load(registers, Sharing::default(), now);
+        self.resize(to);
+        self.save(registers, now);
+    }
+
+    /// Records the level as far as this node knows it, before the bucket moves to another ID.
+    pub(crate) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
+        self.merge(registers, now);
+        registers.save(&mut self.balance, self.shape, Duration::ZERO, now);
+    }
+
+    fn queued_cost(&self) -> u64 {
+        self.waiters.cost() * u64::from(self.waiters.queued() > 0)
+    }
+
+    /// Applies new parameters. The waiting requests are decided by them.
+    pub(crate) fn resize(&mut self, shape: Shape) {
+        let former = std::mem::replace(&mut self.shape, shape);
+        if former == shape {
+            return;
+        }
+        if self.is_owner {
+            self.balance.resize(former, shape);
+        } else {
+            // The estimate may come from a register that the arbiter has already converted.
+            self.balance.clear();
+            self.answered_at = None;
+        }
+        self.keep_unused(0);
+        self.waiters.deny_above(shape.capacity);
+        self.waiters.wake_first();
+        if self.account.is_some() {
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    /// The limit is gone, or has a new ID: grants all waiting requests.
+    pub(crate) fn admit_all(&mut self, now: UnixMillis) {
+        while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first() {
+            self.waiters.remove(ticket);
+            self.spend(cost, now);
+            if self.account.is_some() {
+                self.report_by(Urgency::Now);
+            }
+        }
+    }
+
+    /// Returns whether the level of the bucket is recent enough to deny by.
+    fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+        let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < ANSWER_LASTS + sharing.round_trip;
+        !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
+    }
+
+    /// Returns the final costs of this node.
+    fn spent(&self) -> i64 {
+        self.used.wrapping_sub(self.refunds.pending.cast_signed())
+    }
+
+    /// Returns the slots in use, or the tokens that the arbiter's level does not include.
+    pub(crate) fn uncharged(&self) -> u64 {
+        let charged = if self.shape.is_bucket() { self.charged } else { 0 };
+        u64::try_from(self.used.wrapping_sub(charged)).unwrap_or(0)
+    }
+
+    /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
+    pub(crate) fn try_take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        self.serve(sharing, now);
+        self.waiters.len() == 0 && self.take(cost, sharing, now)
+    }
+
+    /// Takes `cost` if it fits by the last word of the arbiter, which learns of it afterwards.
+    pub(crate) fn take_unleased(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        let fits = sharing.is_shared() && cost <= self.available(sharing);
+        if fits {
+            self.spend(cost, now);
+        }
+        if sharing.is_shared() {
+            self.open(sharing).consume(if fits { cost } else { 0 });
+            self.report_by(if fits { Urgency::Now } else { Urgency::NextTick });
+        }
+        fits
+    }
+
+    /// Lets a request wait, unless it is certain to be denied.
+    pub(crate) fn enqueue(
+        &mut self,
+        (ticket, cost): (u64, u64),
+        queue: Option<Queue>,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> bool {
+        let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
+        // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
+        let may_pass = self.waiters.differs_from(cost) && self.waiters.queued() == 0;
+        let wait = || {
+            let balance = if self.has_holds && sharing.is_shared() {
+                self.balance.without_holds()
+            } else {
+                self.balance
+            };
+            balance.wait_for(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
+        };
+        let is_hopeless = cost > self.shape.capacity
+            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > patience;
+        let has_room = match queue {
+            // Requests that the pool has room for only wait for the arbiter's answer.
+            Some(queue) => {
+                let is_covered = sharing.is_shared() && self.waiters.cost() + cost <= self.available(sharing);
+                is_covered || (self.waiters.queued() as u64) < queue.requests_max
+            }
+            None => sharing.is_shared(),
+        };
+        if is_hopeless || !has_room || self.waiters.len() >= WAITERS_MAX {
+            return false;
+        }
+        self.waiters.push(Waiter {
+            ticket,
+            cost,
+            is_queued: queue.is_some(),
+            deadline: now.plus(patience),
+            waker: None,
+        });
+        self.report_demand(sharing);
+        true
+    }
+
+    pub(crate) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> Progress {
+        self.serve(sharing, now);
+        if !sharing.is_shared() {
+            // The peers have gone while requests waited for the arbiter.
+            self.waiters.deny(u64::MAX, 0);
+        }
+        if self.waiters.take_denial(ticket) {
+            return Progress::Denied;
+        }
+        if !self.waiters.set_waker(ticket, waker) {
+            return Progress::Granted;
+        }
+        // Without an arbiter the first request waits for the refill, and then wakes the next.
+        let first = self.waiters.first().filter(|first| first.ticket == ticket);
+        let first = first.filter(|_| self.shape.is_bucket() && !sharing.is_shared());
+        Progress::Waiting(first.map(|first| self.balance.wait_for(self.shape, first.cost)))
+    }
+
+    /// The time of a request in the rule's queue is over.
+    pub(crate) fn unqueue(&mut self, ticket: u64, sharing: Sharing) {
+        self.waiters.unqueue(ticket);
+        self.report_demand(sharing);
+    }
+
+    /// Ends the wait of a request. Returns whether it has been granted meanwhile.
+    pub(crate) fn cancel(&mut self, ticket: u64, sharing: Sharing) -> bool {
+        let was_waiting = self.waiters.remove(ticket).is_some();
+        if was_waiting {
+            self.waiters.wake_first();
+            self.report_demand(sharing);
+        }
+        !was_waiting && !self.waiters.take_denial(ticket)
+    }
+
+    /// Releases slots, or returns tokens.
+    pub(crate) fn give_back(&mut self, amount: u64, sharing: Sharing) {
+        if self.shape.is_bucket() {
+            return self.settle(amount, 0, sharing);
+        }
+        self.used -= amount.cast_signed();
+        let is_idle = self.used == 0;
+        if let Some(account) = &mut self.account {
+            if !account.release(amount) {
+                self.report_by(Urgency::Now);
+            } else if is_idle {
+                self.report_by(Urgency::NextTick);
+            }
+        }
+        self.serve(sharing, self.spent_at);
+    }
+
+    /// Replaces the hold of `held` tokens by the final `cost`.
+    pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: Sharing) {
+        // A full table can have dropped the pool that had the hold.
+        let held = held.min(self.refunds.pending);
+        self.refunds.pending -= held;
+        self.balance.commit(self.shape, held.min(cost));
+        if cost > held {
+            self.charge((cost - held).cast_signed(), sharing);
+        } else if cost < held {
+            self.used = self.used.wrapping_sub((held - cost).cast_signed());
+            self.refunds.refunded = self.refunds.refunded.saturating_add(held - cost);
+            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.waiters.wake_first();
+            self.report_demand(sharing);
+        } else if sharing.is_shared() {
+            // Unreported costs are lost if this node stalls or crashes.
+            self.open(sharing);
+            let is_urgent = self.uncharged() > self.shape.significant();
+            self.report_by(if is_urgent {
+                Urgency::Now
+            } else {
+                Urgency::NextTick
+            });
+        }
+    }
+
+    /// Takes `tokens` from the bucket regardless of its level, or returns final ones if negative.
+    pub(crate) fn charge(&mut self, tokens: i64, sharing: Sharing) {
+        self.used = self.used.wrapping_add(tokens);
+        self.balance.charge(self.shape, tokens);
+        self.waiters.wake_first();
+        self.report_demand(sharing);
+        if let Some(account) = &mut self.account {
+            account.consume(u64::try_from(tokens).unwrap_or(0));
+        }
+    }
+
+    /// Returns the free slots or the tokens, as far as this node knows.
+    pub(crate) fn available(&self, sharing: Sharing) -> u64 {
+        if self.shape.is_bucket() {
+            return self.balance.tokens(self.shape);
+        }
+        let others = if sharing.is_shared() { self.others } else { 0 };
+        self.shape
+            .capacity
+            .saturating_sub(self.held().saturating_add(others))
+    }
+
+    /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
+    pub(crate) fn retry_after(&self, cost: u64) -> Duration {
+        self.balance.wait_for(self.shape, self.waiters.cost() + cost)
+    }
+
+    /// Returns whether the bucket has `cost` tokens apart from its holds.
+    pub(crate) fn fits_without_holds(&self, cost: u64) -> bool {
+        self.balance.without_holds().tokens(self.shape) >= cost
+    }
+
+    /// Dates the next report's costs, so that the arbiter does not count them as refilled.
+    pub(crate) fn note_cost(&mut self, now: UnixMillis) {
+        self.spent_at = self.spent_at.max(now);
+    }
+
+    pub(crate) fn full_at(&self) -> UnixMillis {
+        self.balance.full_at(self.shape)
+    }
+
+    pub(crate) fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    /// Returns the slots in use on this node.
+    pub(crate) fn held(&self) -> u64 {
+        if self.shape.is_bucket() {
+            0
+        } else {
+            self.used.cast_unsigned()
+        }
+    }
+
+    /// Returns the slots in use on this node, or the tokens that it has spent.
+    #[cfg(test)]
+    pub(crate) fn used(&self) -> i64 {
+        self.used
+    }
+
+    #[cfg(test)]
+    pub(crate) fn holds(&self) -> u64 {
+        self.refunds.pending
+    }
+
+    pub(crate) fn queued(&self) -> usize {
+        self.waiters.queued()
+    }
+
+    pub(crate) fn unreported(&self) -> Urgency {
+        self.unreported
+    }
+
+    /// Returns whether a new pool would be in the same state.
+    pub(crate) fn is_idle(&self, now: UnixMillis) -> bool {
+        self.account.is_none() && self.refunds.pending == 0 && self.full_at() <= now
+    }
+
+    /// Grants the waiting requests that fit, in order.
+    fn serve(&mut self, sharing: Sharing, now: UnixMillis) {
+        let mut has_served = false;
+        while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first()
+            && self.take(cost, sharing, now)
+        {
+            self.waiters.remove(ticket);
+            has_served = true;
+        }
+        if has_served && !sharing.is_shared() {
+            self.waiters.wake_first();
+        }
+    }
+
+    fn take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        let fits = if !sharing.is_shared() {
+            cost <= self.available(sharing)
+        } else if self.account.is_none()
+            && !self.shape.is_bucket()
+            && self.held() + cost <= self.implicit(sharing)
+        {
+            true
+        } else {
+            let (implicit, account) = (self.implicit(sharing), self.open(sharing));
+            let fits = account.unused() >= cost;
+            if fits {
+                account.consume(cost);
+                let is_low = 2 * account.unused() <= implicit;
+                if is_low && implicit > 0 && account.may_keep() {
+                    self.report_by(Urgency::Now);
+                } else if self.shape.is_bucket() {
+                    self.report_by(Urgency::NextTick);
+                }
+            }
+            fits
+        };
+        if fits {
+            self.spend(cost, now);
+        }
+        fits
+    }
+
+    /// Takes slots, or holds tokens.
+    fn spend(&mut self, cost: u64, now: UnixMillis) {
+        (self.used, self.spent_at) = (self.used.wrapping_add(cost.cast_signed()), now);
+        if self.shape.is_bucket() {
+            self.balance.hold(self.shape, cost);
+            self.refunds.pending = self.refunds.pending.saturating_add(cost);
+        }
+    }
+
+    /// Returns the slots or tokens that this node holds without an account.
+    fn implicit(&self, sharing: Sharing) -> u64 {
+        if sharing.has_implicit && self.balance.has_plenty(self.shape, sharing.nodes) {
+            size::implicit(self.shape.capacity, sharing.nodes)
+        } else {
+            0
+        }
+    }
+
+    /// Returns the account, opening it with the rest of the implicit lease if necessary.
+    fn open(&mut self, sharing: Sharing) -> &mut Account {
+        if self.account.is_none() {
+            self.report_by(Urgency::NextTick);
+        }
+        let unused = self.implicit(sharing).saturating_sub(self.held());
+        self.account.get_or_insert_with(|| Account::new(unused))
+    }
+
+    fn report_demand(&mut self, sharing: Sharing) {
+        if sharing.is_shared() {
+            self.open(sharing);
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    fn report_by(&mut self, urgency: Urgency) {
+        self.unreported = self.unreported.max(urgency);
+    }
+}

@@ -1,0 +1,196 @@
+//! The requests that wait for one pool on this node, in the order of arrival.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::hash::{Hash, Hasher};
+use std::task::Waker;
+
+use weir_rules::UnixMillis;
+
+/// See the module. A request that is neither waiting nor denied has been served.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Waiters {
+    waiting: VecDeque<Waiter>,
+    denied: BTreeSet<u64>,
+    cost: u64,
+    queued: usize,
+    has_mixed_costs: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Waiter {
+    /// Increases with the time of arrival.
+    pub(crate) ticket: u64,
+    pub(crate) cost: u64,
+    /// It waits in the rule's queue, and is not denied when the pool is exhausted.
+    pub(crate) is_queued: bool,
+    /// The end of its time in that queue.
+    pub(crate) deadline: UnixMillis,
+    pub(crate) waker: Option<Waker>,
+}
+
+impl Waiter {
+    fn wake(&self) {
+        self.waker.iter().for_each(Waker::wake_by_ref);
+    }
+}
+
+/// The model check compares the states of pools. A ticket determines the other fields.
+impl PartialEq for Waiter {
+    fn eq(&self, other: &Self) -> bool {
+        (self.ticket, self.is_queued) == (other.ticket, other.is_queued)
+    }
+}
+
+impl Eq for Waiter {}
+
+impl Hash for Waiter {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.ticket, self.is_queued).hash(state);
+    }
+}
+
+impl Waiters {
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(crate) fn first(&self) -> Option<&Waiter> {
+        self.waiting.front()
+    }
+
+    /// Returns the cost of all waiting requests.
+    pub(crate) fn cost(&self) -> u64 {
+        self.cost
+    }
+
+    /// Returns the smallest grant that serves a request. Only the rule's queue is served strictly in order.
+    pub(crate) fn next_cost(&self) -> u64 {
+        let mut costs = self.waiting.iter().map(|waiter| waiter.cost);
+        let cost = if self.has_mixed_costs && self.queued == 0 {
+            costs.min()
+        } else {
+            costs.next()
+        };
+        cost.unwrap_or(0)
+    }
+
+    pub(crate) fn queued(&self) -> usize {
+        self.queued
+    }
+
+    pub(crate) fn has_mixed_costs(&self) -> bool {
+        self.has_mixed_costs
+    }
+
+    /// Returns whether a waiting request may have another cost.
+    pub(crate) fn differs_from(&self, cost: u64) -> bool {
+        let last = self.waiting.back();
+        last.is_some_and(|last| self.has_mixed_costs || last.cost != cost)
+    }
+
+    pub(crate) fn push(&mut self, waiter: Waiter) {
+        self.has_mixed_costs = self.differs_from(waiter.cost);
+        self.cost += waiter.cost;
+        self.queued += usize::from(waiter.is_queued);
+        self.waiting.push_back(waiter);
+    }
+
+    /// Stores the waker of a request. Returns false if it no longer waits.
+    pub(crate) fn set_waker(&mut self, ticket: u64, waker: &Waker) -> bool {
+        let at = self.position(ticket);
+        at.inspect(|at| self.waiting[*at].waker = Some(waker.clone()))
+            .is_some()
+    }
+
+    /// Takes a request out of the rule's queue, so that the next answer decides it.
+    pub(crate) fn unqueue(&mut self, ticket: u64) {
+        if let Some(at) = self.position(ticket) {
+            self.queued -= usize::from(std::mem::take(&mut self.waiting[at].is_queued));
+        }
+    }
+
+    /// Removes a request that has been served or gives up, and wakes it.
+    pub(crate) fn remove(&mut self, ticket: u64) -> Option<Waiter> {
+        let waiter = self.waiting.remove(self.position(ticket)?)?;
+        self.cost -= waiter.cost;
+        self.queued -= usize::from(waiter.is_queued);
+        waiter.wake();
+        Some(waiter)
+    }
+
+    /// Removes and wakes the requests that are not queued and fit `amount` together. Returns their cost.
+    pub(crate) fn remove_fitting(&mut self, amount: u64) -> u64 {
+        let mut cost = 0;
+        if self.has_mixed_costs && amount > 0 && self.queued < self.waiting.len() {
+            self.waiting.retain(|waiter| {
+                let fits = !waiter.is_queued && waiter.cost <= amount - cost;
+                if fits {
+                    cost += waiter.cost;
+                    waiter.wake();
+                }
+                !fits
+            });
+        }
+        self.cost -= cost;
+        cost
+    }
+
+    pub(crate) fn wake_first(&self) {
+        self.first().into_iter().for_each(Waiter::wake);
+    }
+
+    /// Denies the requests before `ticket` that are not queued and cost more than `available`. Returns whether there were any.
+    pub(crate) fn deny(&mut self, ticket: u64, available: u64) -> bool {
+        self.queued < self.len()
+            && self.first().is_some_and(|first| first.ticket < ticket)
+            && self
+                .deny_where(|waiter| waiter.ticket < ticket && !waiter.is_queued && waiter.cost > available)
+    }
+
+    /// Denies the requests that cost more than `capacity`, queued or not.
+    pub(crate) fn deny_above(&mut self, capacity: u64) {
+        self.deny_where(|waiter| waiter.cost > capacity);
+    }
+
+    /// Denies the queued requests that are late, given the cost of those that stay in front of them, if the first or the last one
+    /// is. Returns whether there were any.
+    pub(crate) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
+        let is_late = |waiter: &Waiter, ahead| waiter.is_queued && is_late(waiter, ahead);
+        let (mut ahead, last) = (0, self.waiting.back());
+        let has_late = self.first().is_some_and(|first| is_late(first, 0))
+            || last.is_some_and(|last| is_late(last, self.cost - last.cost));
+        has_late
+            && self.deny_where(|waiter| {
+                let is_denied = is_late(waiter, ahead);
+                ahead += waiter.cost * u64::from(!is_denied);
+                is_denied
+            })
+    }
+
+    /// Returns whether it has denied any.
+    fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) -> bool {
+        let before = self.len();
+        self.waiting.retain(|waiter| {
+            let is_denied = is_denied(waiter);
+            if is_denied {
+                self.cost -= waiter.cost;
+                self.queued -= usize::from(waiter.is_queued);
+                self.denied.insert(waiter.ticket);
+                waiter.wake();
+            }
+            !is_denied
+        });
+        self.len() < before
+    }
+
+    /// Returns whether a request was denied, and forgets that.
+    pub(crate) fn take_denial(&mut self, ticket: u64) -> bool {
+        self.denied.remove(&ticket)
+    }
+
+    fn position(&self, ticket: u64) -> Option<usize> {
+        self.waiting
+            .binary_search_by_key(&ticket, |waiter| waiter.ticket)
+            .ok()
+    }
+}

@@ -1,0 +1,3 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(super) mod standby;

@@ -1,0 +1,52 @@
+//! A copy of an arbiter's own slots and holds on the next arbiter of the key, which could not poll it during a stall.
+
+use std::collections::BTreeMap;
+
+use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::pool::{PoolKey, PoolReport};
+
+/// The slots beyond the implicit lease that peers have reported to this node as their standby.
+#[derive(Default)]
+pub(crate) struct Standby(BTreeMap<(PoolKey, OriginIndex), Received>);
+
+struct Received {
+    serial: u64,
+    slots: u64,
+}
+
+impl Standby {
+    /// Records the slots of `node`, for at most `keys_max` keys.
+    pub(crate) fn handle_report(
+        &mut self,
+        node: OriginIndex,
+        key: PoolKey,
+        report: &PoolReport,
+        keys_max: usize,
+    ) {
+        let (serial, slots) = (report.serial, report.used.cast_unsigned());
+        if self
+            .0
+            .get(&(key, node))
+            .is_some_and(|known| known.serial > serial)
+        {
+            return;
+        }
+        self.0.remove(&(key, node));
+        if slots > 0 {
+            // Most entries of a full table have missed their withdrawal.
+            if self.0.len() >= keys_max {
+                self.0.pop_first();
+            }
+            self.0.insert((key, node), Received { serial, slots });
+        }
+    }
+
+    pub(crate) fn slots_of(&self, node: OriginIndex, key: PoolKey) -> u64 {
+        self.0.get(&(key, node)).map_or(0, |known| known.slots)
+    }
+
+    /// `node` is gone, and its index may be reused.
+    pub(crate) fn forget(&mut self, node: OriginIndex) {
+        self.0.retain(|(_, holder), _| *holder != node);
+    }
+}

@@ -1,0 +1,117 @@
+//! The holder's side of the lease of one row: its term, and its outstanding request. Pure.
+//!
+//! The lease only rises within a term, and the node starts a new term whenever it lowers the lease or changes arbiters.
+//! So the newest report and the arbiter's own grants for its term are an upper bound of the lease, whatever was lost,
+//! duplicated or reordered.
+
+use crate::decide::Demand;
+use crate::gossip::codec::{COUNT_MAX, LeaseGrant, Report, Verdict};
+
+/// The source of serial numbers and terms. One per node, so a row can forget its account and start another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Serials(u64);
+
+impl Serials {
+    fn next(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+/// The use of a row on this node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Usage {
+    pub(crate) room: u64,
+    pub(crate) count: u64,
+    pub(crate) demand: Demand,
+}
+
+impl Usage {
+    pub(crate) fn covered(&self) -> u64 {
+        (self.count + self.demand.covered).min(COUNT_MAX)
+    }
+
+    fn wanted(&self) -> u64 {
+        (self.covered() + self.demand.uncovered).min(COUNT_MAX)
+    }
+}
+
+/// See the module.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Account {
+    term: u64,
+    lease: u64,
+    /// The serial number and the wanted count of the newest request without a final answer.
+    request: Option<(u64, u64)>,
+}
+
+impl Account {
+    /// Opens an account for the current `lease`.
+    pub(crate) fn open(lease: u64, serials: &mut Serials) -> Self {
+        Self {
+            term: serials.next(),
+            lease,
+            request: None,
+        }
+    }
+
+    pub(crate) fn lease(&self) -> u64 {
+        self.lease
+    }
+
+    pub(crate) fn has_request(&self) -> bool {
+        self.request.is_some()
+    }
+
+    /// Returns whether requests wait for hits that the arbiter has not been asked for.
+    pub(crate) fn needs_request(&self, usage: &Usage) -> bool {
+        usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
+    }
+
+    /// Stops waiting for an answer. A late one still raises the lease.
+    pub(crate) fn cancel_request(&mut self) {
+        self.request = None;
+    }
+
+    /// Gives back the hits beyond `kept`. The caller must apply the lower lease before it reads the count for its next report.
+    pub(crate) fn release(&mut self, kept: u64, serials: &mut Serials) {
+        if kept < self.lease {
+            *self = Self::open(kept, serials);
+        }
+    }
+
+    /// Applies a grant. Returns false if it belongs to another term and changed nothing.
+    pub(crate) fn handle_grant(&mut self, grant: &LeaseGrant) -> bool {
+        if grant.term != self.term {
+            return false;
+        }
+        self.lease = self.lease.max(grant.lease);
+        if matches!(grant.verdict, Verdict::Complete | Verdict::Exhausted { .. }) {
+            self.request.take_if(|(serial, _)| *serial <= grant.serial);
+        }
+        true
+    }
+
+    /// Returns the next report. If it `is_request`, the account expects an answer.
+    pub(crate) fn report(&mut self, usage: &Usage, is_request: bool, serials: &mut Serials) -> Report {
+        // Requests that were decided without a lease may have passed it.
+        self.lease = self.lease.max(usage.covered());
+        let serial = serials.next();
+        if is_request {
+            self.request = Some((serial, usage.wanted()));
+        }
+        Report {
+            serial,
+            term: self.term,
+            room: usage.room,
+            count: usage.count,
+            lease: self.lease,
+            covered: usage.covered(),
+            wanted: usage.wanted(),
+            next_cost: usage.demand.next_cost,
+            has_mixed_costs: usage.demand.has_mixed_costs,
+            is_conditional: usage.demand.is_conditional,
+            is_request,
+        }
+    }
+}

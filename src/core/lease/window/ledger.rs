@@ -1,0 +1,464 @@
+//! The arbiter's side of one row: the leases of all nodes, and the rule that raises and recalls them. Pure.
+//!
+//! Invariant: a lease is raised only while the upper bounds of all leases add up to at most the room. The bound of a node
+//! that has not reported follows from its replicated count ([`lease::upper_bound`]), so a ledger can start empty at any
+//! time: on a new arbiter, or after it was idle.
+
+use std::time::Duration;
+
+use crdts::{CmRDT, Dot, LWWReg, VClock};
+use smallvec::SmallVec;
+
+use super::size;
+use crate::gossip::codec::{COUNT_MAX, LeaseGrant, Report, Verdict};
+use crate::gossip::log::version_log::OriginIndex;
+
+/// The cluster as the arbiter sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a> {
+    /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
+    pub(crate) reachable: &'a [OriginIndex],
+    /// Those of them that answer late. No request waits for them, so their unused leases are written off too.
+    pub(crate) lagging: &'a [OriginIndex],
+    /// The number of nodes from which the implicit leases follow, reachable or not.
+    pub(crate) nodes: u64,
+    /// The longest that a reachable node takes to answer.
+    pub(crate) timeout: Duration,
+    /// The time after which a recall is sent again.
+    pub(crate) retry_interval: Duration,
+}
+
+impl Cluster<'_> {
+    /// Returns whether requests wait for the answers of `node`.
+    pub(crate) fn is_prompt(self, node: OriginIndex) -> bool {
+        self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
+    }
+
+    /// Returns the nodes that requests wait for.
+    pub(crate) fn prompt(self) -> impl Iterator<Item = OriginIndex> {
+        let reachable = self.reachable.iter().copied();
+        reachable.filter(move |node| !self.lagging.contains(node))
+    }
+}
+
+/// Returns when a request stops waiting for a recall: late enough for a silent holder to be suspected first.
+fn deadline(timeout: Duration, now: Duration) -> Duration {
+    now + 2 * timeout
+}
+
+/// The messages to send.
+pub(crate) type Grants = Vec<(OriginIndex, LeaseGrant)>;
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Ledger {
+    /// The G-Counter of the row: replicated counts, merged with the newer ones in reports.
+    counts: VClock<OriginIndex>,
+    /// Sorted by node.
+    entries: SmallVec<[Entry; 1]>,
+    /// The nodes that wait for an answer, in the order of arrival, each with its deadline, which progress extends.
+    queue: SmallVec<[(OriginIndex, Duration); 1]>,
+    /// Sorted by node.
+    recalls: Vec<Recall>,
+    /// As in the latest request.
+    room: u64,
+}
+
+/// A node that has reported.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Entry {
+    node: OriginIndex,
+    report: LWWReg<Report, u64>,
+    /// The upper bound of its lease.
+    lease: u64,
+    /// The count that it reaches when the waiting requests that fit its lease are admitted.
+    covered: u64,
+    /// Until then `covered` counts as spent. Afterwards it has been replicated, or the clients have gone.
+    is_spent_until: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Recall {
+    node: OriginIndex,
+    keep: u64,
+    retry_at: Duration,
+}
+
+/// The hits of one node, or of all.
+#[derive(Clone, Copy, Debug, Default)]
+struct Balance {
+    /// The most that can be admitted.
+    leased: u64,
+    /// Admitted, or certain to be.
+    spent: u64,
+}
+
+impl Ledger {
+    /// Merges a replicated count.
+    pub(crate) fn merge_count(&mut self, node: OriginIndex, count: u64) {
+        self.counts.apply(Dot::new(node, count));
+    }
+
+    /// Merges a report, and queues it if it is a request.
+    pub(crate) fn handle_report(
+        &mut self,
+        node: OriginIndex,
+        report: Report,
+        timeout: Duration,
+        now: Duration,
+    ) {
+        self.merge_count(node, report.count);
+        let at = self.position(node).unwrap_or_else(|at| {
+            self.entries.insert(
+                at,
+                Entry {
+                    node,
+                    ..Entry::default()
+                },
+            );
+            at
+        });
+        let entry = &mut self.entries[at];
+        if report.serial < entry.report.marker {
+            return;
+        }
+        let is_new_term = report.term != entry.report.val.term;
+        entry.report.update(report, report.serial);
+        let report = entry.report.val;
+        // A grant may be in transit, or a new term may have voided it. Other nodes have been denied because of the requests
+        // that it covers, so these keep their hits.
+        let is_kept = !is_new_term || now < entry.is_spent_until && !report.is_conditional;
+        let granted = if is_kept { entry.covered } else { 0 };
+        entry.covered = report.covered;
+        entry.covered += entry.usable(granted.saturating_sub(report.covered));
+        if is_new_term {
+            entry.lease = entry.covered;
+        }
+        entry.lease = entry.lease.max(report.lease).max(entry.covered);
+        entry.is_spent_until = now + timeout;
+        if !report.is_request {
+            self.queue.retain(|(queued, _)| *queued != node);
+            return;
+        }
+        self.room = report.room;
+        if self.queue.iter().all(|(queued, _)| *queued != node) {
+            self.queue.push((node, deadline(timeout, now)));
+        }
+    }
+
+    /// `node` is gone, and its index may be reused.
+    pub(crate) fn forget(&mut self, node: OriginIndex) {
+        self.entries.retain(|entry| entry.node != node);
+        self.queue.retain(|(queued, _)| *queued != node);
+    }
+
+    /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        let overdue = self.queue.iter().map(|(_, until)| *until);
+        overdue
+            .chain(self.recalls.iter().map(|recall| recall.retry_at))
+            .min()
+    }
+
+    /// Serves the queue from the pool of unleased hits, and recalls unused leases for the requests that remain.
+    pub(crate) fn allocate(&mut self, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
+        let mut total = self.total(cluster, now);
+        let mut queue = std::mem::take(&mut self.queue);
+        queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Entry::priority));
+        let mut progress = SmallVec::<[bool; 8]>::new();
+        for (node, until) in &mut queue {
+            let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
+            if has_gained {
+                *until = deadline(cluster.timeout, now);
+            }
+            progress.push(has_gained);
+        }
+        let free = self.room.saturating_sub(total.spent);
+        let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
+        let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
+        let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
+        // After a recall, at least half of the free hits that nobody waits for are in the pool.
+        let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
+        let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
+        let mut holders = self.holders(2 * keep, cluster, now);
+        holders.retain(|node| !is_renewing(*node));
+        for ((node, until), has_gained) in queue.into_iter().zip(progress) {
+            let may_wait = now < until;
+            let outlook = Outlook {
+                has_gained,
+                has_spare: unmet == 0,
+                may_wait,
+                may_recall: may_wait && !holders.is_empty(),
+            };
+            let verdict = self.judge(node, outlook, &mut total, cluster, now);
+            if verdict == Verdict::Partial {
+                self.queue.push((node, until));
+            }
+            if verdict != Verdict::Partial || has_gained {
+                grants.push((node, self.grant(node, verdict, total, cluster, now)));
+            }
+        }
+        if self.queue.is_empty() {
+            holders.clear();
+        }
+        let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
+        let first = waiting
+            .filter(|entry| entry.unmet() > 0)
+            .map(Entry::priority)
+            .min();
+        for (node, is_repeated) in self.recall(&holders, keep, cluster, now) {
+            // It has had time to spend its lease, so its requests wait for another row.
+            let yields = |entry: &Entry| first.is_some_and(|first| first < entry.priority());
+            let preempts = is_repeated && self.entry(node).is_some_and(yields);
+            grants.push((
+                node,
+                self.grant(node, Verdict::Recall { keep, preempts }, total, cluster, now),
+            ));
+        }
+    }
+
+    /// Decides the request of `node` after all waiting requests have taken their part of the pool.
+    fn judge(
+        &mut self,
+        node: OriginIndex,
+        outlook: Outlook,
+        total: &mut Balance,
+        cluster: Cluster<'_>,
+        now: Duration,
+    ) -> Verdict {
+        let Some(entry) = self.entry(node) else {
+            return Verdict::Complete;
+        };
+        let (report, room) = (entry.report.val, self.room);
+        if entry.must_report_again() {
+            return Verdict::Complete;
+        }
+        if entry.unmet() > 0 {
+            let others = total.spent - self.balance(node, cluster, now).spent;
+            return if total.spent.saturating_add(report.next_cost) > room {
+                let most = room.saturating_sub(others).max(entry.covered);
+                Verdict::Exhausted { most }
+            } else if outlook.may_wait {
+                Verdict::Partial
+            } else {
+                // Reachable nodes hold the rest for requests that wait for other limits.
+                Verdict::Exhausted { most: entry.lease }
+            };
+        }
+        let spent = total.spent
+            + report
+                .wanted
+                .saturating_sub(self.balance(node, cluster, now).spent);
+        // Hits in advance could not be recalled in time from a lagging node.
+        let spare =
+            size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_prompt(node));
+        if outlook.has_spare {
+            self.change(node, total, cluster, now, |entry, most| {
+                entry.lease = entry.lease.max(most.min(report.wanted + spare));
+                false
+            });
+        }
+        let is_renewal = report.wanted == report.covered && !outlook.has_gained;
+        let is_short = self
+            .entry(node)
+            .is_some_and(|entry| entry.lease < report.wanted + spare.div_ceil(2));
+        if is_renewal && is_short && outlook.may_recall {
+            Verdict::Partial
+        } else {
+            Verdict::Complete
+        }
+    }
+
+    /// Lets `change` raise the lease of `node` up to the bound that it is given, and updates `total`.
+    fn change(
+        &mut self,
+        node: OriginIndex,
+        total: &mut Balance,
+        cluster: Cluster<'_>,
+        now: Duration,
+        change: impl FnOnce(&mut Entry, u64) -> bool,
+    ) -> bool {
+        let Ok(at) = self.position(node) else {
+            return false;
+        };
+        let before = self.balance(node, cluster, now);
+        let most = self.room.saturating_sub(total.leased - before.leased);
+        let entry = &mut self.entries[at];
+        let has_gained = change(entry, most);
+        if has_gained {
+            entry.is_spent_until = now + cluster.timeout;
+        }
+        let after = self.balance(node, cluster, now);
+        total.leased += after.leased - before.leased;
+        total.spent += after.spent - before.spent;
+        has_gained
+    }
+
+    /// Returns the reachable nodes that may hold more than `unused` hits.
+    fn holders(&self, unused: u64, cluster: Cluster<'_>, now: Duration) -> Vec<OriginIndex> {
+        let holds = |node: &OriginIndex| {
+            let balance = self.balance(*node, cluster, now);
+            balance.leased - balance.spent > unused
+        };
+        cluster.reachable.iter().copied().filter(holds).collect()
+    }
+
+    /// Tracks a recall for each of `holders`, and returns those to send one to now, each with whether it is a repetition.
+    fn recall(
+        &mut self,
+        holders: &[OriginIndex],
+        keep: u64,
+        cluster: Cluster<'_>,
+        now: Duration,
+    ) -> Vec<(OriginIndex, bool)> {
+        let earlier = std::mem::take(&mut self.recalls);
+        let mut due = Vec::new();
+        for &node in holders {
+            let sent = earlier.binary_search_by_key(&node, |recall| recall.node).ok();
+            // A recall that leaves at most twice as much still ends the node's place among the holders.
+            let sent = sent
+                .map(|at| earlier[at])
+                .filter(|recall| recall.keep <= 2 * keep);
+            self.recalls
+                .push(sent.filter(|recall| now < recall.retry_at).unwrap_or_else(|| {
+                    due.push((node, sent.is_some()));
+                    Recall {
+                        node,
+                        keep,
+                        retry_at: now + cluster.retry_interval,
+                    }
+                }));
+        }
+        due
+    }
+
+    fn grant(
+        &self,
+        node: OriginIndex,
+        verdict: Verdict,
+        total: Balance,
+        cluster: Cluster<'_>,
+        now: Duration,
+    ) -> LeaseGrant {
+        let entry = self.entry(node);
+        let report = entry.map(|entry| entry.report.val).unwrap_or_default();
+        // After a timeout the spent hits can exceed the room. Two nodes would then deny their covered requests because of each other.
+        let spent = total.spent.min(self.room);
+        let others = spent.saturating_sub(self.balance(node, cluster, now).spent);
+        LeaseGrant {
+            serial: report.serial,
+            term: report.term,
+            lease: entry.map_or(0, |entry| entry.lease),
+            others: others.min(COUNT_MAX),
+            verdict,
+        }
+    }
+
+    fn total(&self, cluster: Cluster<'_>, now: Duration) -> Balance {
+        let counted = self.counts.iter().map(|dot| *dot.actor);
+        let uncounted = self
+            .entries
+            .iter()
+            .map(|entry| entry.node)
+            .filter(|node| self.counts.get(node) == 0);
+        let unreachable = counted
+            .chain(uncounted)
+            .filter(|node| cluster.reachable.binary_search(node).is_err());
+        let balances = unreachable
+            .chain(cluster.reachable.iter().copied())
+            .map(|node| self.balance(node, cluster, now));
+        // At most 32,768 replicas with 42 bits each.
+        balances.fold(Balance::default(), |total, one| Balance {
+            leased: total.leased + one.leased,
+            spent: total.spent + one.spent,
+        })
+    }
+
+    fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> Balance {
+        let count = self.counts.get(&node);
+        let entry = self.entry(node);
+        if !cluster.is_prompt(node) {
+            // It may read its grants at any time.
+            let spent = count.max(entry.map_or(0, |entry| entry.covered));
+            return Balance { leased: spent, spent };
+        }
+        let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
+        let assumed = || size::upper_bound(count, self.room, cluster.nodes);
+        let leased = entry.map_or_else(assumed, |entry| entry.lease).max(spent);
+        Balance { leased, spent }
+    }
+
+    fn position(&self, node: OriginIndex) -> Result<usize, usize> {
+        self.entries.binary_search_by_key(&node, |entry| entry.node)
+    }
+
+    fn entry(&self, node: OriginIndex) -> Option<&Entry> {
+        self.position(node).ok().map(|at| &self.entries[at])
+    }
+}
+
+/// The options for one request in a round of allocation.
+#[derive(Clone, Copy)]
+struct Outlook {
+    /// It has just received hits for waiting requests.
+    has_gained: bool,
+    /// No request waits for hits.
+    has_spare: bool,
+    may_wait: bool,
+    may_recall: bool,
+}
+
+impl Entry {
+    fn unmet(&self) -> u64 {
+        self.report.val.wanted - self.covered
+    }
+
+    fn spent(&self, now: Duration) -> u64 {
+        if now < self.is_spent_until && !self.report.val.is_conditional {
+            self.covered
+        } else {
+            0
+        }
+    }
+
+    /// Returns the part of `available` hits that the uncovered requests are certain to use.
+    fn usable(&self, available: u64) -> u64 {
+        let Report {
+            next_cost,
+            has_mixed_costs,
+            covered,
+            ..
+        } = self.report.val;
+        if available >= self.unmet() {
+            self.unmet()
+        } else if !has_mixed_costs {
+            available - available % next_cost.max(1)
+        } else if self.covered == covered && available >= next_cost {
+            // Only the cost of the first request is known.
+            next_cost
+        } else {
+            0
+        }
+    }
+
+    /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
+    fn cover(&mut self, most: u64) -> bool {
+        let most = most.max(self.lease);
+        let gained = self.usable(most - self.covered);
+        self.covered += gained;
+        self.lease = self.lease.max(self.covered);
+        gained > 0
+    }
+
+    /// Returns whether the cost of the next uncovered request is unknown.
+    fn must_report_again(&self) -> bool {
+        let report = &self.report.val;
+        report.has_mixed_costs && self.unmet() > 0 && self.covered > report.covered
+    }
+
+    /// Orders the nodes in the same way in every ledger, so that two requests cannot each hold a lease that the other
+    /// lacks. Unconditional requests come first.
+    fn priority(&self) -> Option<OriginIndex> {
+        self.report.val.is_conditional.then_some(self.node)
+    }
+}

@@ -1,0 +1,255 @@
+//! Reads and writes companion rows (`limit/companion.rs`), and counts hits regardless of a limit.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use super::register::Classes;
+use super::schedule::{Policy, Role};
+use super::storage::group::Claim;
+use super::storage::slot::{Counts, OWN_MAX};
+use super::{Counters, RowRef};
+use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
+
+/// The companions that may exist. A node without any skips the lookups.
+#[derive(Default)]
+pub(super) struct CompanionUse {
+    pub(super) has_refunds: AtomicBool,
+    /// The latest end of a window with a generation.
+    pub(super) generations_until: AtomicU64,
+    /// The latest end of a window with a stated limit.
+    stated_limits_until: AtomicU64,
+    pub(super) ban_classes: Classes,
+    pub(super) level_classes: Classes,
+}
+
+impl Counts {
+    /// Returns the hits that count in `mode`.
+    pub(crate) fn total_in(self, mode: SyncMode) -> u64 {
+        match mode {
+            SyncMode::Local => self.own,
+            SyncMode::Gossip => self.with_reported().total(),
+            SyncMode::Bounded => self.total(),
+        }
+    }
+}
+
+impl Counters {
+    /// Returns the counts of a row, or those that it would start with.
+    pub(crate) fn counts_of(&self, key: &RowKey) -> Counts {
+        self.find_group(key.rule, key.window)
+            .map_or_else(Counts::default, |group| {
+                self.peek(&group, group.fingerprint(key.key)).1
+            })
+    }
+
+    /// Returns the sum of the peers' counts of a row, including the count that it has inherited or would inherit.
+    pub(crate) fn peers_of(&self, key: &RowKey) -> u64 {
+        self.counts_of(key).peers.max(0).cast_unsigned()
+    }
+
+    /// Returns the part of the hits of a row that was refunded.
+    #[must_use]
+    pub fn refunded(&self, key: &RowKey) -> u64 {
+        if !self.is_refundable(key.rule) {
+            return 0;
+        }
+        let refunds = self.counts_of(&key.companion(Companion::Refunds));
+        match self.policies.of(key.rule, key.window) {
+            Some(Policy { mode, .. }) if mode != SyncMode::Bounded && refunds.total() > 0 => {
+                // A refund can arrive before the hits that it returns.
+                refunds.total_in(mode).min(self.counts_of(key).total_in(mode))
+            }
+            _ => 0,
+        }
+    }
+
+    /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
+    pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
+        matches!(self.special_role(rule), Some(Role::Refundable | Role::Holds(_)))
+    }
+
+    /// Returns whether requests obtain leases for the rows of `rule`.
+    pub(crate) fn is_leased(&self, rule: RuleId) -> bool {
+        match rule.companion_kind() {
+            Some(kind) => kind == Companion::Holds,
+            None => self.special_role(rule) != Some(Role::Settled),
+        }
+    }
+
+    /// Returns the role of `rule`, unless no rule has refunds.
+    fn special_role(&self, rule: RuleId) -> Option<Role> {
+        let has_refunds = self.companions.has_refunds.load(Relaxed);
+        has_refunds.then(|| self.policies.role(rule)).flatten()
+    }
+
+    /// Returns the costs that responses have reported and the holds of the previous generation, if `key` is a row of holds.
+    pub(crate) fn settled(&self, key: &RowKey) -> u64 {
+        let Some(Role::Holds(rule)) = self.special_role(key.rule) else {
+            return 0;
+        };
+        let policy = self.policies.of(rule, key.window);
+        let counts = self.counts_of(&self.costs_of(key, rule));
+        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.earlier_holds(key)
+    }
+
+    /// Returns the row of the limit `rule` that belongs to the current `holds`.
+    fn costs_of(&self, holds: &RowKey, rule: RuleId) -> RowKey {
+        RowKey {
+            rule,
+            window: holds.window,
+            key: self.toggle_generation(holds),
+        }
+    }
+
+    /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
+    pub(crate) fn settlement_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
+        let holds = match self.special_role(key.rule)? {
+            Role::Settled => {
+                let holds = key.companion(Companion::Holds);
+                RowKey {
+                    key: self.toggle_generation(&holds),
+                    ..holds
+                }
+            }
+            Role::Companion(rule) if key.rule.companion_kind() == Some(Companion::Refunds) => {
+                RowKey { rule, ..*key }
+            }
+            _ => return None,
+        };
+        let Role::Holds(rule) = self.special_role(holds.rule)? else {
+            return None;
+        };
+        Some([
+            holds,
+            self.costs_of(&holds, rule),
+            holds.companion(Companion::Refunds),
+        ])
+    }
+
+    /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
+    pub(crate) fn room(&self, key: &RowKey, available: u64) -> u64 {
+        // A response counts its cost before it refunds its hold, so this order never misses both.
+        let refunded = self.refunded(key);
+        (available + refunded)
+            .saturating_sub(self.settled(key))
+            .min(OWN_MAX)
+    }
+
+    /// Returns the hits that count against the limit, if the row of `key` has this `total`.
+    pub(crate) fn net(&self, key: &RowKey, total: u64) -> u64 {
+        total.saturating_sub(self.refunded(key)) + self.settled(key)
+    }
+
+    /// Returns the row that a companion row belongs to.
+    pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
+        match self.policies.role(companion.rule)? {
+            Role::Companion(rule) => Some(RowKey { rule, ..*companion }),
+            Role::Holds(rule) => Some(self.costs_of(companion, rule)),
+            Role::Plain | Role::Refundable | Role::Settled => None,
+        }
+    }
+
+    /// Returns the policy to audit a row by; `None` if it holds other numbers than admitted hits.
+    pub(crate) fn audited_by(&self, key: &RowKey) -> Option<Policy> {
+        let is_audited = !key.rule.is_companion()
+            && !self.is_refundable(key.rule)
+            && !self.policies.is(key.rule, |schedule| schedule.varies);
+        self.decided_by(key.rule, key.window).filter(|_| is_audited)
+    }
+
+    /// Returns whether a window that lasts until `time` or longer may have a stated limit.
+    pub(crate) fn has_stated_limits(&self, time: UnixMillis) -> bool {
+        self.companions.stated_limits_until.load(Relaxed) >= time.0
+    }
+
+    /// Returns the limit that the last request stated for a row.
+    pub(crate) fn stated_limit(&self, key: &RowKey) -> Option<u64> {
+        if !self.has_stated_limits(key.window.end) {
+            return None;
+        }
+        let stated = self.counts_of(&key.companion(Companion::StatedLimit));
+        stated.total().checked_sub(1)
+    }
+
+    pub(crate) fn set_stated_limit(&self, key: &RowKey, limit: Option<u64>, now: UnixMillis) {
+        if self.stated_limit(key) == limit {
+            return;
+        }
+        self.companions
+            .stated_limits_until
+            .fetch_max(key.window.end.0, Relaxed);
+        if let Some(row) = self.local_row(&key.companion(Companion::StatedLimit), now) {
+            // The peers' word can fall, and is not replicated.
+            self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));
+        }
+    }
+
+    /// Records the `limit` that a request applies to a row whose limit varies, so that leases and pushes use it.
+    pub(crate) fn note_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
+        let usual = self.policies.of(key.rule, key.window).map(|policy| policy.limit);
+        self.set_stated_limit(key, Some(limit).filter(|limit| usual != Some(*limit)), now);
+    }
+
+    /// Returns whether the usage of `rule` is reported.
+    pub(crate) fn is_reported(&self, rule: RuleId) -> bool {
+        rule.companion_kind() == Some(Companion::Metered)
+            || self.policies.is(rule, |schedule| schedule.reported.is_some())
+    }
+
+    /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
+    pub(crate) fn add(&self, key: &RowKey, hits: u64, now: UnixMillis) -> Option<RowRef> {
+        let row = self.local_row(key, now)?;
+        self.consume(row, hits);
+        Some(row)
+    }
+
+    /// Returns whether the value of `row` is the maximum of the replicas' counts.
+    pub(crate) fn is_register(&self, row: RowRef) -> bool {
+        let kind = self
+            .rows
+            .group_of(row)
+            .and_then(|group| group.rule.companion_kind());
+        kind.is_some_and(Companion::is_register)
+    }
+
+    /// Returns whether `row` is neither a register nor bounded.
+    pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
+        self.rows.group_of(row).is_some_and(|group| {
+            !group.is_bounded() && !group.rule.companion_kind().is_some_and(Companion::is_register)
+        })
+    }
+
+    /// Returns the value of a register; zero if it has none.
+    pub(crate) fn register(&self, key: &RowKey, mode: SyncMode) -> u64 {
+        let counts = self.counts_of(key);
+        let peers = if mode == SyncMode::Local { 0 } else { counts.peers };
+        counts.own.max(u64::try_from(peers).unwrap_or(0))
+    }
+
+    /// Raises a register. Returns false if the table has no room for it.
+    pub(crate) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
+        let row = self.local_row(key, now);
+        row.inspect(|row| self.restore_own(*row, value)).is_some()
+    }
+
+    /// Returns the number of rows that share the rule and the window of `key`.
+    pub(crate) fn rows_like(&self, key: &RowKey) -> u32 {
+        self.find_group(key.rule, key.window)
+            .map_or(0, |group| group.len())
+    }
+
+    pub(crate) fn ban_classes(&self) -> &Classes {
+        &self.companions.ban_classes
+    }
+
+    pub(crate) fn level_classes(&self) -> &Classes {
+        &self.companions.level_classes
+    }
+
+    /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.
+    fn local_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
+        let now = now.max(self.last_told().min(key.window.end));
+        let group = self.group(key.rule, key.window, Claim::Request, now)?;
+        self.row_for(&group, group.fingerprint(key.key), now)
+    }
+}

@@ -1,0 +1,70 @@
+//! Generations of holds (docs/internals/protocol.md, §17).
+//!
+//! Holds and their refunds only grow, so they would reach the largest count although almost nothing is in flight. Before
+//! that, a client's holds move to new rows: those of the next generation, whose number is a replicated register.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Counters;
+use super::storage::slot::Counts;
+use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
+
+/// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
+const SPREAD: u32 = 0x9e37_79b9;
+
+impl Counters {
+    /// Converts between the key of a client and that of its current holds, in either direction.
+    pub(crate) fn toggle_generation(&self, holds: &RowKey) -> KeyHash {
+        toggle(holds.key, self.generation(holds))
+    }
+
+    /// Ends the generation of `holds`, a row of the `client`. Returns false if the table has no room for that.
+    pub(crate) fn end_generation(&self, holds: &RowKey, client: KeyHash, now: UnixMillis) -> bool {
+        let current = self.generation(holds);
+        let has_ended = toggle(client, current) != holds.key;
+        has_ended || self.raise_register(&register_of(holds), current + 1, now)
+    }
+
+    /// Returns the hits that requests of the generation before that of `holds` still hold.
+    pub(crate) fn earlier_holds(&self, holds: &RowKey) -> u64 {
+        let current = self.generation(holds);
+        let Some(previous) = current.checked_sub(1) else {
+            return 0;
+        };
+        let key = toggle(toggle(holds.key, current), previous);
+        let earlier = RowKey { key, ..*holds };
+        let policy = self.policies.of(holds.rule, holds.window);
+        let counts = Counts {
+            lease: 0,
+            ..self.counts_of(&earlier)
+        };
+        let held = counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode));
+        held.saturating_sub(self.refunded(&earlier))
+    }
+
+    fn generation(&self, holds: &RowKey) -> u64 {
+        if self.companions.generations_until.load(Relaxed) < holds.window.end.0 {
+            return 0;
+        }
+        self.register(&register_of(holds), SyncMode::Gossip)
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "generations wrap around")]
+fn toggle(key: KeyHash, generation: u64) -> KeyHash {
+    xor_twice(key, (generation as u32).wrapping_mul(SPREAD))
+}
+
+/// Returns the register of a row of any generation. Its key consists of the 96 bits that all generations share.
+#[expect(clippy::cast_possible_truncation, reason = "the low bits")]
+fn register_of(holds: &RowKey) -> RowKey {
+    RowKey {
+        key: xor_twice(holds.key, holds.key.0 as u32),
+        ..holds.companion(Companion::Generation)
+    }
+}
+
+/// Changes the bits that choose a row's slot, and those that choose its index bucket.
+fn xor_twice(key: KeyHash, bits: u32) -> KeyHash {
+    KeyHash(key.0 ^ (u128::from(bits) << 64 | u128::from(bits)))
+}

@@ -1,0 +1,156 @@
+//! The lease state that request threads share with the gossip thread, which alone writes it.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use super::{Counters, RowRef, RowView};
+use crate::lease::window::participants::Lead;
+use crate::lease::window::size;
+use crate::lease::window::size::Lease;
+use weir_rules::{SyncMode, UnixMillis};
+
+/// The lease parameters that apply to all rows.
+#[derive(Default)]
+pub(super) struct LeaseTerms {
+    /// As [`Lead::to_bits`] writes it.
+    lead: AtomicU64,
+    /// Of the slowest peer.
+    round_trip_micros: AtomicU64,
+    /// Leased hits in the first half of a limit are replicated with the next tick.
+    batches_first_half: AtomicBool,
+    /// When a wait for a lease last ran out, in Unix milliseconds.
+    timed_out_at: AtomicU64,
+}
+
+/// A row in gossip mode at one moment.
+pub(crate) struct LeasedRow {
+    pub(crate) view: RowView,
+    /// The limit, plus refunds, less the weight of the previous window.
+    pub(crate) room: u64,
+    /// The explicit or implicit lease.
+    pub(crate) lease: Lease,
+}
+
+impl LeasedRow {
+    pub(crate) fn total(&self) -> u64 {
+        self.view
+            .own
+            .saturating_add(self.view.peers.max(self.lease.others))
+    }
+
+    /// Returns the hits that remain of the limit.
+    pub(crate) fn left(&self) -> u64 {
+        self.room.saturating_sub(self.total())
+    }
+
+    /// Returns the hits that remain of the lease.
+    pub(crate) fn unused(&self) -> u64 {
+        self.lease.ceiling.saturating_sub(self.view.own)
+    }
+}
+
+impl Counters {
+    /// Reads the room and the lease of `row`; `None` if it is gone, or not in gossip mode.
+    pub(crate) fn leased_row(&self, row: RowRef, now: UnixMillis) -> Option<LeasedRow> {
+        let view = self
+            .view(row)
+            .filter(|view| view.mode == Some(SyncMode::Gossip))?;
+        let carried = view
+            .slides()
+            .then(|| self.carried_for(&view.key, self.waiting().largest(row).max(1), now));
+        let room = self.room(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
+        let explicit = self.lease(row);
+        let lease = Lease {
+            ceiling: size::ceiling(explicit, view.peers, room, self.lead().of()),
+            others: explicit.map_or(0, |lease| lease.others),
+        };
+        Some(LeasedRow { view, room, lease })
+    }
+
+    /// Sets whether decisions are bound by leases. They are not until this is called.
+    pub fn set_lead(&self, lead: Lead) {
+        self.lease_terms.lead.store(lead.to_bits(), Relaxed);
+    }
+
+    /// Returns whether decisions are bound by leases.
+    #[inline]
+    #[must_use]
+    pub fn lead(&self) -> Lead {
+        Lead::from_bits(self.lease_terms.lead.load(Relaxed))
+    }
+
+    /// Returns the measured round-trip time to the slowest reachable peer; zero without peers.
+    #[must_use]
+    pub fn round_trip(&self) -> Duration {
+        Duration::from_micros(self.lease_terms.round_trip_micros.load(Relaxed))
+    }
+
+    pub(crate) fn set_round_trip(&self, round_trip: Duration) {
+        let micros = u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX);
+        self.lease_terms.round_trip_micros.store(micros, Relaxed);
+    }
+
+    /// Returns when a request was last decided without the lease that it needed.
+    #[must_use]
+    pub fn last_lease_timeout(&self) -> Option<UnixMillis> {
+        Some(UnixMillis(self.lease_terms.timed_out_at.load(Relaxed))).filter(|at| at.0 > 0)
+    }
+
+    pub(crate) fn note_lease_timeout(&self, now: UnixMillis) {
+        self.lease_terms.timed_out_at.store(now.0, Relaxed);
+    }
+
+    /// Sets whether leased hits in the first half of a limit wait for the next tick.
+    pub(crate) fn batch_first_half(&self, batches: bool) {
+        self.lease_terms.batches_first_half.store(batches, Relaxed);
+    }
+
+    /// Returns the last value of [`Counters::batch_first_half`].
+    #[inline]
+    pub(crate) fn is_batching(&self) -> bool {
+        self.lease_terms.batches_first_half.load(Relaxed)
+    }
+
+    /// Returns the explicit lease of `row`.
+    pub(crate) fn lease(&self, row: RowRef) -> Option<Lease> {
+        let slot = self.rows.slot_of(row)?;
+        slot.counts(slot.state()).lease()
+    }
+
+    /// Replaces the lease of `row`, which must not be bounded.
+    pub(crate) fn set_lease(&self, row: RowRef, lease: Lease) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.set_lease(row.epoch, lease);
+        }
+    }
+
+    /// Gives up the unused part of every explicit lease.
+    pub(crate) fn revoke_leases(&self) {
+        self.rows
+            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
+    }
+
+    /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.
+    #[deprecated(note = "`Replication` obtains leases from the arbiter of each key")]
+    pub fn confirm(&self, row: RowRef, own: u64) {
+        let Some(view) = self.view(row).filter(|view| !view.bounded) else {
+            return;
+        };
+        let remaining = view
+            .limit
+            .unwrap_or(0)
+            .saturating_sub(own.saturating_add(view.peers));
+        let lease = self.lease(row).unwrap_or_default();
+        let ceiling = lease.ceiling.max(own.saturating_add(self.lead().part(remaining)));
+        self.set_lease(row, Lease { ceiling, ..lease });
+    }
+
+    /// Returns the own hits of `row` that an explicit lease covers; `None` once the row is gone.
+    #[deprecated(note = "`Replication` obtains leases from the arbiter of each key")]
+    #[must_use]
+    pub fn confirmed(&self, row: RowRef) -> Option<u64> {
+        let own = self.view(row)?.own;
+        Some(self.lease(row).map_or(0, |lease| lease.ceiling.min(own)))
+    }
+}

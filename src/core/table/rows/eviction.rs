@@ -1,0 +1,217 @@
+//! Makes room in a full table (docs/internals/adr/0048).
+//!
+//! Rows of ended windows go first. Otherwise the victim is a small count of one of the largest groups, so the keys of one
+//! rule do not displace those of a smaller one. Rows of bounded groups cannot be evicted. If they fill the table, other
+//! groups draw on a reserve of slots.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{ROUNDS_MAX, Rows};
+use crate::table::capacity_loss::CapacityLoss;
+use crate::table::storage::group::{Group, GroupGuard};
+use crate::table::storage::index::{Entry, Place};
+use crate::table::storage::slot::{Counts, State};
+use smallvec::SmallVec;
+use weir_rules::{Companion, UnixMillis};
+
+/// Slots sampled besides those of the key's own index buckets. In a full table four fifths of them have a row, and the
+/// smallest of 25 is among the smallest 3% at the median.
+const SAMPLE: u32 = 32;
+
+/// A live row without reservations.
+pub(super) struct Inspected {
+    pub(super) state: State,
+    pub(super) group: GroupGuard,
+    counts: Counts,
+}
+
+/// A row as a possible victim.
+#[derive(Clone, Copy)]
+struct Candidate {
+    slot: u32,
+    group: u32,
+    group_rows: u32,
+    is_current: bool,
+    /// It cannot be evicted before its window ends.
+    is_pinned: bool,
+    /// It has just replaced another row. Its count may be unsent, and its first request may still wait for a lease.
+    is_new: bool,
+    /// A request is known to wait for its lease, which an eviction would void.
+    is_awaited: bool,
+    worth: u64,
+}
+
+type Candidates = SmallVec<[Candidate; 48]>;
+
+/// The best candidate.
+#[derive(Clone, Copy)]
+struct Victim {
+    slot: u32,
+    /// Its window is current, and its group is at most half as large as the largest.
+    is_protected: bool,
+}
+
+impl Rows {
+    /// Obtains the right to one more row of `group` in a full table. Returns false if there is no room.
+    pub(super) fn make_room(&self, group: &Group, place: Place, now: UnixMillis) -> bool {
+        for _ in 0..ROUNDS_MAX {
+            let mut candidates = self.candidates(self.in_buckets(place), now);
+            if candidates.iter().all(|row| row.is_current) {
+                candidates.extend(self.candidates(self.sample(), now));
+            }
+            let victim = self.choose_unawaited(&mut candidates, group);
+            if victim.is_none_or(|victim| victim.is_protected) && self.draw_on_reserve(group) {
+                return true;
+            }
+            match victim {
+                Some(victim) if self.evict(victim.slot, now) => {
+                    // The new row takes the victim's part of `live`.
+                    self.slots[victim.slot].vacate();
+                    return true;
+                }
+                None if group.is_bounded() => return false,
+                // Its own rows can be too few to appear in every sample.
+                _ => {}
+            }
+        }
+        false
+    }
+
+    /// Evicts a row of the index buckets of `place`, which are full. Returns false if none may be evicted.
+    pub(super) fn make_room_in_index(&self, group: &Group, place: Place, now: UnixMillis) -> bool {
+        let victim = self.choose_unawaited(&mut self.candidates(self.in_buckets(place), now), group);
+        if let Some(victim) = victim
+            && self.evict(victim.slot, now)
+        {
+            self.give_up(victim.slot);
+        }
+        victim.is_some()
+    }
+
+    /// The reserve is an eighth of the capacity. A group may take from it while it is smaller than the rest, so no
+    /// group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
+    fn draw_on_reserve(&self, group: &Group) -> bool {
+        let most = self.rows_max + self.rows_max / 8;
+        let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
+        self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
+    }
+
+    /// Looks up the waiting requests only for a victim, because that takes a lock.
+    fn choose_unawaited(&self, candidates: &mut [Candidate], newcomer: &Group) -> Option<Victim> {
+        loop {
+            let victim = self.choose(candidates, newcomer)?;
+            let row = self.reference(victim.slot, self.slots[victim.slot].state());
+            let unmarked = candidates
+                .iter_mut()
+                .find(|one| one.slot == victim.slot && !one.is_awaited);
+            match unmarked.filter(|_| row.is_some_and(|row| self.waiting.is_awaited(row))) {
+                Some(candidate) => candidate.is_awaited = true,
+                None => return Some(victim),
+            }
+        }
+    }
+
+    fn choose(&self, candidates: &[Candidate], newcomer: &Group) -> Option<Victim> {
+        let current = candidates.iter().filter(|row| row.is_current);
+        let largest = current.map(|row| row.group_rows).fold(newcomer.len(), u32::max);
+        let is_small = |rows: u32| rows <= largest / 2;
+        // Pinned rows never give room back, so they may not displace the last quarter of the table.
+        let may_displace = !newcomer.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
+        let allowed = |row: &&Candidate| !row.is_current || may_displace && !row.is_pinned;
+        let is_protected = |row: &Candidate| row.is_current && is_small(row.group_rows);
+        let rank = |row: &&Candidate| {
+            let is_foreign = is_protected(row) && row.group != newcomer.index();
+            let is_ban = row.worth == u64::MAX;
+            (
+                row.is_current,
+                is_ban,
+                is_protected(row),
+                is_foreign,
+                row.is_awaited,
+                row.is_new,
+                row.worth,
+            )
+        };
+        candidates
+            .iter()
+            .filter(allowed)
+            .min_by_key(rank)
+            .map(|row| Victim {
+                slot: row.slot,
+                is_protected: is_protected(row),
+            })
+    }
+
+    fn in_buckets(&self, place: Place) -> impl Iterator<Item = u32> + '_ {
+        let entries = self.index.entries(place).map(|(_, entry)| entry);
+        entries
+            .filter(|entry| !entry.is_vacant() && !entry.is_pending())
+            .map(Entry::slot)
+    }
+
+    fn sample(&self) -> impl Iterator<Item = u32> + use<> {
+        let used = self.slots.in_use();
+        let start = self.sample_cursor.fetch_add(SAMPLE, Relaxed);
+        (0..SAMPLE.min(used)).map(move |step| start.wrapping_add(step) % used)
+    }
+
+    fn candidates(&self, slots: impl Iterator<Item = u32>, now: UnixMillis) -> Candidates {
+        let evictions = self.evicted();
+        let candidate = |slot: u32| {
+            let Inspected { group, counts, .. } = self.inspect(slot)?;
+            let (group_rows, is_current) = (group.len(), group.until() > now);
+            let age = self.slots[slot].evictions_since_birth(evictions);
+            Some(Candidate {
+                slot,
+                group: group.index(),
+                group_rows,
+                is_current,
+                is_pinned: is_current && group.is_bounded(),
+                is_new: age.is_some_and(|age| age < group_rows / 4),
+                is_awaited: false,
+                worth: group.worth(counts, now),
+            })
+        };
+        slots.filter_map(candidate).collect()
+    }
+
+    /// Returns the row in `slot`, unless there is none or a decision holds a reservation in it.
+    pub(super) fn inspect(&self, slot: u32) -> Option<Inspected> {
+        let row = &self.slots[slot];
+        let state = row.state();
+        if !state.is_live() || state.pending() > 0 {
+            return None;
+        }
+        let counts = row.counts(state);
+        let group = self.groups.at(row.group()).filter(|_| row.still(state))?;
+        Some(Inspected { state, group, counts })
+    }
+
+    /// Evicts the row in `slot`, and leaves the slot to the caller. Returns false if the row has changed meanwhile.
+    fn evict(&self, slot: u32, now: UnixMillis) -> bool {
+        let Some(Inspected { state, group, counts }) = self.inspect(slot) else {
+            return false;
+        };
+        let is_current = group.until() > now;
+        if is_current && group.is_bounded() || !self.remove(slot, state, &group, is_current) {
+            return false;
+        }
+        self.evicted.fetch_add(1, Relaxed);
+        if is_current {
+            self.losses.add(CapacityLoss::CounterEvicted, 1);
+            if group.rule.companion_kind() == Some(Companion::Level) && group.worth(counts, now) > 0 {
+                self.levels_evicted.fetch_add(1, Relaxed);
+            }
+        }
+        true
+    }
+}
+
+/// Returns the size of the bounded groups among `candidates`.
+fn pinned_rows(candidates: &[Candidate]) -> u32 {
+    let pinned = candidates.iter().filter(|row| row.is_pinned);
+    let mut groups: SmallVec<[_; 48]> = pinned.map(|row| (row.group, row.group_rows)).collect();
+    groups.sort_unstable();
+    groups.dedup_by_key(|(group, _)| *group);
+    groups.iter().map(|(_, rows)| rows).sum()
+}

@@ -1,0 +1,244 @@
+//! Sliding windows: the weight of the previous window.
+//!
+//! The limit applies to the count of the current window plus the part of the previous count that lies within one period
+//! before now, assuming that its hits were evenly spaced. A limit L therefore admits at most L hits in any window and at
+//! most (1 + s)·L in any interval of s periods (s ≤ 1), and never denies a client whose requests of cost c are at
+//! least c/L periods apart, if c divides L. Pure.
+
+use super::storage::slot::LAST_HIT_MAX;
+use weir_rules::{UnixMillis, Window};
+
+/// The hits that one window counted for a key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) hits: u64,
+    /// Milliseconds from the start of the window to the last hit; zero if unknown.
+    pub(crate) last_hit: u64,
+}
+
+/// A request under a sliding limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Request {
+    pub(crate) limit: u64,
+    pub(crate) cost: u64,
+}
+
+/// Returns the hits of the `previous` window that still count for `request` in `window` at `now`.
+///
+/// Requests are discrete, so the weighted count can be up to one request too high, which would deny a client below the
+/// rate. Always subtracting that request would let a limit of 1 admit two around a window boundary. The time of the last
+/// hit decides.
+pub(crate) fn carried(previous: Usage, request: Request, window: Window, now: UnixMillis) -> u64 {
+    let length = length(window);
+    let left = window.end.0.saturating_sub(now.0).min(length);
+    let weighted = scale_up(previous.hits, left, length);
+    // The most hits within the last period that a client at the permitted rate can have made.
+    let overlap = (previous.last_hit.min(length) + left).saturating_sub(length);
+    let at_rate = scale_up(request.limit, overlap, length);
+    at_rate.clamp(
+        weighted.saturating_sub(discount(previous, request, length)),
+        weighted,
+    )
+}
+
+/// Returns the most that the weighted count may be lowered: nothing if the `previous` hits came faster than the rate.
+fn discount(previous: Usage, request: Request, length: u64) -> u64 {
+    // The time of the last hit is stored rounded down.
+    let last_hit = previous.last_hit + length / LAST_HIT_MAX;
+    let is_at_rate = previous.hits <= scale_up(request.limit, last_hit, length).saturating_add(request.cost);
+    if is_at_rate { request.cost } else { 0 }
+}
+
+/// ⌈hits · part / whole⌉
+fn scale_up(hits: u64, part: u64, whole: u64) -> u64 {
+    match hits.checked_mul(part) {
+        Some(product) => product.div_ceil(whole),
+        None => {
+            let scaled = (u128::from(hits) * u128::from(part)).div_ceil(u128::from(whole));
+            u64::try_from(scaled).unwrap_or(u64::MAX)
+        }
+    }
+}
+
+/// The usage of a window and of the one before it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Counted {
+    pub(crate) previous: Usage,
+    pub(crate) current: Usage,
+}
+
+/// The first moment at which `hits` more fit under `limit`, if nobody else counts any until then. `next` is the window
+/// after `window`.
+pub(crate) fn fits_at(limit: u64, hits: u64, counted: Counted, window: Window, next: Window) -> UnixMillis {
+    let request = Request { limit, cost: hits };
+    match limit.checked_sub(counted.current.hits.saturating_add(hits)) {
+        Some(room) => decayed(counted.previous, request, room, window),
+        None => decayed(counted.current, request, limit.saturating_sub(hits), next),
+    }
+}
+
+/// The first moment of `window` at which [`carried`] is at most `room`.
+fn decayed(previous: Usage, request: Request, room: u64, window: Window) -> UnixMillis {
+    let length = length(window);
+    let span = |hits: u64, of: u64| {
+        let span = u128::from(hits) * u128::from(length) / u128::from(of.max(1));
+        u64::try_from(span).unwrap_or(u64::MAX).min(length)
+    };
+    let weighs = |hits| {
+        if previous.hits <= hits {
+            0
+        } else {
+            length - span(hits, previous.hits)
+        }
+    };
+    let at_rate = previous
+        .last_hit
+        .min(length)
+        .saturating_sub(span(room, request.limit));
+    UnixMillis(
+        window.start.0 + weighs(room).min(weighs(room + discount(previous, request, length)).max(at_rate)),
+    )
+}
+
+fn length(window: Window) -> u64 {
+    window.end.0.saturating_sub(window.start.0).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const LENGTH: u64 = 1_000;
+
+    fn window(number: u64) -> Window {
+        Window {
+            start: UnixMillis(number * LENGTH),
+            end: UnixMillis((number + 1) * LENGTH),
+        }
+    }
+
+    fn usage(hits: u64, last_hit: u64) -> Usage {
+        Usage { hits, last_hit }
+    }
+
+    /// Admits `hits` if they fit, as a limiter does.
+    fn admit(counts: &mut [Usage], limit: u64, hits: u64, now: u64) -> bool {
+        let at = (now / LENGTH) as usize;
+        let previous = if at == 0 { Usage::default() } else { counts[at - 1] };
+        let carried = carried(
+            previous,
+            Request { limit, cost: hits },
+            window(now / LENGTH),
+            UnixMillis(now),
+        );
+        let fits = counts[at].hits + carried + hits <= limit;
+        if fits {
+            counts[at] = usage(counts[at].hits + hits, now % LENGTH);
+        }
+        fits
+    }
+
+    #[test]
+    fn the_window_before_counts_by_its_part_within_a_period() {
+        let at = |now| {
+            carried(
+                usage(10, LENGTH),
+                Request { limit: 10, cost: 1 },
+                window(1),
+                UnixMillis(now),
+            )
+        };
+        assert_eq!(
+            [1_000, 1_001, 1_100, 1_500, 1_999, 2_000].map(at),
+            [10, 10, 9, 5, 1, 0]
+        );
+        // Where the product passes 64 bits.
+        let year = Window {
+            start: UnixMillis(0),
+            end: UnixMillis(31_622_400_000),
+        };
+        let most = 1_000_000_000_000;
+        assert_eq!(
+            carried(
+                usage(most, year.end.0),
+                Request { limit: most, cost: 1 },
+                year,
+                UnixMillis(15_811_200_000)
+            ),
+            500_000_000_000
+        );
+    }
+
+    #[test]
+    fn a_limit_of_one_admits_the_next_hit_exactly_one_period_later() {
+        for last_hit in [0, 1, 400, 999] {
+            let mut counts = [usage(1, last_hit), Usage::default()];
+            assert!(!admit(&mut counts, 1, 1, last_hit + LENGTH - 1));
+            assert!(admit(&mut counts, 1, 1, last_hit + LENGTH));
+        }
+    }
+
+    proptest! {
+        /// The promise of the module, by counting what was admitted when.
+        #[test]
+        fn no_stretch_admits_more_than_its_length_allows(
+            limit in 1u64..60,
+            requests in proptest::collection::vec((0u64..400, 1u64..4), 1..400),
+        ) {
+            let mut counts = vec![Usage::default(); 400];
+            let mut admitted: Vec<(u64, u64)> = Vec::new();
+            let mut now = 0;
+            for (pause, hits) in requests {
+                // Bursts are what the bound is about.
+                now += if pause < 300 { 0 } else { pause };
+                if now >= 399 * LENGTH {
+                    break;
+                }
+                if admit(&mut counts, limit, hits, now) {
+                    admitted.push((now, hits));
+                }
+            }
+            for (at, (start, _)) in admitted.iter().enumerate() {
+                let mut sum = 0;
+                for (end, hits) in admitted[at..].iter().take_while(|(end, _)| end - start <= LENGTH) {
+                    sum += hits;
+                    prop_assert!(sum * LENGTH <= limit * (LENGTH + end - start), "{sum} of {limit} in {}", end - start);
+                }
+            }
+        }
+
+        #[test]
+        fn a_client_that_stays_under_the_rate_is_never_denied(
+            (limit, cost) in (1u64..60, prop_oneof![Just(1), 2u64..50]).prop_map(|(requests, cost)| (requests * cost, cost)),
+            pauses in proptest::collection::vec(prop_oneof![Just(0), 0u64..5, 0..LENGTH], 1..190),
+        ) {
+            let mut counts = vec![Usage::default(); 400];
+            let mut now = 0;
+            for pause in pauses {
+                now += (LENGTH * cost).div_ceil(limit) + pause;
+                prop_assert!(admit(&mut counts, limit, cost, now), "at {now}");
+            }
+        }
+
+        /// What a denied client is told is true to the millisecond.
+        #[test]
+        fn a_request_fits_when_it_is_said_to_and_not_before(
+            (limit, previous, current, hits) in (1u64..1_000)
+                .prop_flat_map(|limit| (Just(limit), 0..=limit, 0..=limit, 1..=limit)),
+            elapsed in 0..LENGTH,
+            last_hit in 0..LENGTH,
+        ) {
+            let (previous, current) = (usage(previous, last_hit), usage(current, last_hit.min(elapsed)));
+            let now = LENGTH + elapsed;
+            let fits = |at: u64| {
+                let mut counts = [previous, current, Usage::default(), Usage::default()];
+                admit(&mut counts, limit, hits, at)
+            };
+            prop_assume!(!fits(now));
+            let at = fits_at(limit, hits, Counted { previous, current }, window(1), window(2)).0;
+            prop_assert!(at > now && fits(at) && !fits(at - 1), "{at}");
+        }
+    }
+}

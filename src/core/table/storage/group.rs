@@ -1,0 +1,372 @@
+//! Groups: what the rows of one (rule, window) have in common, and the bounded registry of them.
+
+use std::collections::HashMap;
+use std::ops::Deref;
+use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::{Arc, OnceLock};
+
+use super::evicted_counts::EvictedCounts;
+use super::slot::{Counts, OWN_MAX};
+use crate::table::register::level_worth;
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use crossbeam_queue::SegQueue;
+use weir_rules::{Companion, KeyHash, RuleId, UnixMillis, Window};
+
+/// One (rule, window).
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) rule: RuleId,
+    pub(crate) window: Window,
+    /// When its rows cease to matter: with their window, or where windows slide, with the next one.
+    until: AtomicU64,
+    index: u32,
+    salt: u128,
+    /// Rows that are live or being made, or [`CLOSED`].
+    rows: AtomicU32,
+    /// Allocated by the first eviction.
+    evicted: OnceLock<EvictedCounts>,
+    /// Its newest row was created in local mode.
+    is_local: AtomicBool,
+    bounded: AtomicBool,
+}
+
+const CLOSED: u32 = u32::MAX;
+
+impl Group {
+    fn new(rule: RuleId, window: Window, until: UnixMillis, index: u32) -> Self {
+        Self {
+            rule,
+            window,
+            until: AtomicU64::new(until.0),
+            index,
+            salt: weir_rules::table_salt(rule, window),
+            rows: AtomicU32::new(0),
+            evicted: OnceLock::new(),
+            is_local: AtomicBool::new(false),
+            // A reset is for as long as what it is about.
+            bounded: AtomicBool::new(rule == RuleId::RESETS),
+        }
+    }
+
+    pub(crate) fn until(&self) -> UnixMillis {
+        UnixMillis(self.until.load(Relaxed))
+    }
+
+    pub(crate) fn keep_until(&self, until: UnixMillis) {
+        self.until.fetch_max(until.0, Relaxed);
+    }
+
+    /// What stands for `key` of this group in the table. Equal for equal rows only: the salts are
+    /// 128-bit hashes of (rule, window), and the keys are keyed hashes.
+    #[inline]
+    pub(crate) fn fingerprint(&self, key: KeyHash) -> u128 {
+        key.0 ^ self.salt
+    }
+
+    /// What [`Group::fingerprint`] mixes into each key.
+    pub(crate) fn salt(&self) -> u128 {
+        self.salt
+    }
+
+    pub(crate) fn key_of(&self, fingerprint: u128) -> KeyHash {
+        KeyHash(fingerprint ^ self.salt)
+    }
+
+    pub(crate) fn index(&self) -> u32 {
+        self.index
+    }
+
+    /// Returns the counts that a new row starts with: at least the total at which it was evicted.
+    ///
+    /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
+    /// own hits they would count once per node.
+    pub(crate) fn inherited(&self, fingerprint: u128) -> Counts {
+        let hits = self.evicted.get().map_or(0, |evicted| {
+            // Holds and refunds only make sense as a pair, so they are never taken from other keys.
+            if self.rule.is_companion() {
+                evicted.recorded(fingerprint)
+            } else {
+                evicted.upper_bound(fingerprint)
+            }
+        });
+        let mut counts = Counts::default();
+        if self.is_local.load(Relaxed) {
+            counts.own = hits.min(OWN_MAX);
+        } else {
+            counts.peers = hits.cast_signed();
+        }
+        counts
+    }
+
+    /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
+    pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
+        let hits = match self.rule.companion_kind() {
+            None | Some(Companion::Holds | Companion::Refunds) if self.is_local.load(Relaxed) => counts.own,
+            None | Some(Companion::Holds | Companion::Refunds) => counts.total(),
+            Some(_) => 0,
+        };
+        let evicted = || self.evicted.get_or_init(|| EvictedCounts::new(self.len()));
+        hits == 0 || evicted().record(fingerprint, hits)
+    }
+
+    pub(crate) fn set_local(&self, is_local: bool) {
+        if self.is_local.load(Relaxed) != is_local {
+            self.is_local.store(is_local, Relaxed);
+        }
+    }
+
+    /// Keeps the rows until the window ends, since some may have rights. Called before any has them.
+    pub(crate) fn mark_bounded(&self) {
+        if !self.is_bounded() {
+            self.bounded.store(true, SeqCst);
+        }
+    }
+
+    pub(crate) fn is_bounded(&self) -> bool {
+        self.bounded.load(SeqCst)
+    }
+
+    /// Announces a row to come; false when the group is closed.
+    pub(crate) fn admit_row(&self) -> bool {
+        self.rows
+            .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED - 1).then(|| rows + 1))
+            .is_ok()
+    }
+
+    /// Takes back one announced or live row.
+    pub(crate) fn drop_row(&self) {
+        self.rows.fetch_sub(1, AcqRel);
+    }
+
+    /// Closes a group without rows for ever, so that its index can serve another.
+    fn close(&self) -> bool {
+        self.rows.compare_exchange(0, CLOSED, AcqRel, Acquire).is_ok()
+    }
+
+    /// Returns the number of its rows.
+    pub(crate) fn len(&self) -> u32 {
+        Some(self.rows.load(Acquire))
+            .filter(|rows| *rows != CLOSED)
+            .unwrap_or(0)
+    }
+
+    /// Returns the value of a row for eviction: the lowest goes first.
+    pub(crate) fn worth(&self, counts: Counts, now: UnixMillis) -> u64 {
+        match self.rule.companion_kind() {
+            Some(Companion::Ban | Companion::Lift | Companion::Generation) => u64::MAX,
+            Some(Companion::Level) => {
+                level_worth(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
+            }
+            _ => counts.total(),
+        }
+    }
+
+    /// Whether its rows count resets.
+    pub(crate) fn counts_resets(&self) -> bool {
+        self.rule == RuleId::RESETS
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.rows.load(Acquire) == CLOSED
+    }
+}
+
+/// A group found by its index, without a count of who reads it.
+pub(crate) struct GroupGuard(Guard<Option<Arc<Group>>>);
+
+impl Deref for GroupGuard {
+    type Target = Group;
+
+    fn deref(&self) -> &Group {
+        self.0.as_ref().expect("only made of a group that is there")
+    }
+}
+
+/// For whom a group is made. The last eighth of the groups is reserved for the decisions of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Claim {
+    /// For a decision of this node.
+    Request,
+    /// For a row that a peer told of.
+    Peer,
+}
+
+type Chunk = Box<[ArcSwapOption<Group>]>;
+type Shard = HashMap<(RuleId, Window), Arc<Group>>;
+
+/// All groups, by (rule, window) and by index. Reading takes no lock; a change swaps in a new copy of
+/// one shard.
+pub(crate) struct Groups {
+    shards: Box<[ArcSwap<Shard>]>,
+    /// In chunks made on first use.
+    by_index: Box<[OnceLock<Chunk>]>,
+    free: SegQueue<u32>,
+    touched: AtomicU32,
+    used: AtomicU32,
+}
+
+/// Most groups at once. A thousand rules of four windows each need 8,000 at the turn of a window.
+pub(crate) const GROUPS_MAX: u32 = 1 << 15;
+/// A change copies one shard, so shards keep changes cheap where there are many rules.
+const SHARDS: usize = 64;
+const CHUNK: u32 = 256;
+
+impl Groups {
+    pub(crate) fn new() -> Self {
+        Self {
+            shards: (0..SHARDS).map(|_| ArcSwap::default()).collect(),
+            by_index: (0..GROUPS_MAX / CHUNK).map(|_| OnceLock::new()).collect(),
+            free: SegQueue::new(),
+            touched: AtomicU32::new(0),
+            used: AtomicU32::new(0),
+        }
+    }
+
+    pub(crate) fn len(&self) -> u32 {
+        self.used.load(Acquire)
+    }
+
+    /// The group with this index. A caller that found the index in a live row, and finds that row live
+    /// after this call, holds that row's group: while it has a row, a group is not closed.
+    pub(crate) fn at(&self, index: u32) -> Option<GroupGuard> {
+        let chunk = self.by_index.get((index / CHUNK) as usize)?.get()?;
+        let group = chunk[(index % CHUNK) as usize].load();
+        group.is_some().then_some(GroupGuard(group))
+    }
+
+    pub(crate) fn find(&self, rule: RuleId, window: Window) -> Option<Arc<Group>> {
+        let shard = self.shard(rule).load();
+        shard
+            .get(&(rule, window))
+            .filter(|group| !group.is_closed())
+            .cloned()
+    }
+
+    /// The group of (rule, window), made if need be to matter `until` then. Groups of the same shard that ceased to
+    /// matter before `now` and have no rows left make room. `None` when there is none.
+    pub(crate) fn find_or_insert(
+        &self,
+        rule: RuleId,
+        (window, until): (Window, UnixMillis),
+        claim: Claim,
+        now: UnixMillis,
+    ) -> Option<Arc<Group>> {
+        if let Some(group) = self.find(rule, window) {
+            return Some(group);
+        }
+        self.purge(rule, now);
+        let group = Arc::new(Group::new(rule, window, until, self.take_index(claim)?));
+        self.store_at(group.index, Some(Arc::clone(&group)));
+        let inserted = self.edit(rule, |shard| match shard.get(&(rule, window)) {
+            Some(other) if !other.is_closed() => Err(Arc::clone(other)),
+            _ => {
+                let mut shard = shard.clone();
+                let replaced = shard.insert((rule, window), Arc::clone(&group));
+                Ok((shard, replaced.into_iter().collect()))
+            }
+        });
+        match inserted {
+            Ok(()) => Some(group),
+            Err(other) => {
+                self.give_index(group.index);
+                Some(other)
+            }
+        }
+    }
+
+    pub(crate) fn for_each(&self, mut visit: impl FnMut(&Group)) {
+        for shard in &self.shards {
+            shard.load().values().for_each(|group| visit(group));
+        }
+    }
+
+    /// Closes and removes all groups that ceased to matter before `now` and have no rows left.
+    pub(crate) fn purge_all(&self, now: UnixMillis) {
+        for shard in &self.shards {
+            self.purge_shard(shard, now);
+        }
+    }
+
+    fn purge(&self, rule: RuleId, now: UnixMillis) {
+        self.purge_shard(self.shard(rule), now);
+    }
+
+    fn purge_shard(&self, shard: &ArcSwap<Shard>, now: UnixMillis) {
+        let over = |group: &Group| group.is_closed() || (group.until() <= now && group.close());
+        if !shard.load().values().any(|group| over(group)) {
+            return;
+        }
+        let _ = self.edit_shard(shard, |current| {
+            let (gone, kept): (Shard, Shard) = current
+                .iter()
+                .map(|(key, group)| (*key, Arc::clone(group)))
+                .partition(|(_, group)| over(group));
+            Ok((kept, gone.into_values().collect::<Vec<_>>()))
+        });
+    }
+
+    fn edit<F>(&self, rule: RuleId, change: F) -> Result<(), Arc<Group>>
+    where
+        F: Fn(&Shard) -> Result<(Shard, Vec<Arc<Group>>), Arc<Group>>,
+    {
+        self.edit_shard(self.shard(rule), change)
+    }
+
+    /// Swaps in a changed copy of a shard, again until nobody else changed it meanwhile. The indices of
+    /// the (closed) groups that the change leaves out are free afterwards, given back once: by the
+    /// thread whose swap removed them.
+    fn edit_shard<F>(&self, shard: &ArcSwap<Shard>, change: F) -> Result<(), Arc<Group>>
+    where
+        F: Fn(&Shard) -> Result<(Shard, Vec<Arc<Group>>), Arc<Group>>,
+    {
+        loop {
+            let current = shard.load();
+            let (changed, gone) = change(&current)?;
+            let previous = shard.compare_and_swap(&*current, Arc::new(changed));
+            if Arc::ptr_eq(&previous, &current) {
+                gone.iter().for_each(|group| self.give_index(group.index));
+                return Ok(());
+            }
+        }
+    }
+
+    fn shard(&self, rule: RuleId) -> &ArcSwap<Shard> {
+        &self.shards[usize::try_from(rule.0 % SHARDS as u64).expect("below the number of shards")]
+    }
+
+    fn take_index(&self, claim: Claim) -> Option<u32> {
+        let most = if claim == Claim::Peer {
+            GROUPS_MAX / 8 * 7
+        } else {
+            GROUPS_MAX
+        };
+        let one_more = |used: u32| (used < most).then(|| used + 1);
+        self.used.fetch_update(AcqRel, Acquire, one_more).ok()?;
+        // `used` counts who holds or is about to hold an index, so one is left; it may still be on its
+        // way back to the queue.
+        loop {
+            let fresh = |touched: u32| (touched < GROUPS_MAX).then(|| touched + 1);
+            let index = self
+                .free
+                .pop()
+                .or_else(|| self.touched.fetch_update(AcqRel, Acquire, fresh).ok());
+            if index.is_some() {
+                return index;
+            }
+            std::hint::spin_loop();
+        }
+    }
+
+    fn store_at(&self, index: u32, group: Option<Arc<Group>>) {
+        let chunk = self.by_index[(index / CHUNK) as usize]
+            .get_or_init(|| (0..CHUNK).map(|_| ArcSwapOption::empty()).collect());
+        chunk[(index % CHUNK) as usize].store(group);
+    }
+
+    fn give_index(&self, index: u32) {
+        self.store_at(index, None);
+        self.free.push(index);
+        self.used.fetch_sub(1, AcqRel);
+    }
+}

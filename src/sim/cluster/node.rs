@@ -1,0 +1,199 @@
+//! One simulated node: a real limiter and a real replication core, and clocks that may be wrong.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::bounded_node::Steward;
+use crate::world::turns::Cpu;
+use weir_core::bounded::RosterConfig;
+use weir_core::decide::{Limiter, Now, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
+use weir_core::gossip::{Replication, ReplicationConfig};
+use weir_core::replica::{Generation, NodeId, ReplicaId};
+
+/// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
+/// accident.
+pub(crate) const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
+
+/// How wrong a node's wall clock is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Clock {
+    /// Milliseconds ahead at the start.
+    pub(crate) skew_ms: i64,
+    /// Millionths that it runs fast.
+    pub(crate) drift_ppm: i64,
+}
+
+impl Clock {
+    /// How far it is ahead at virtual time `at`.
+    fn ahead_ms(self, at: Duration) -> i128 {
+        let drift = at.as_millis() as i128 * i128::from(self.drift_ppm) / 1_000_000;
+        drift + i128::from(self.skew_ms)
+    }
+}
+
+/// What a node needs to start.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeConfig {
+    pub(crate) rules: Vec<Rule>,
+    pub(crate) mode: SyncMode,
+    pub(crate) significance: Significance,
+    pub(crate) max_keys: u32,
+    pub(crate) replication: ReplicationConfig,
+    /// What a right wall clock shows at virtual time zero.
+    pub(crate) starts_at: UnixMillis,
+    /// Where bounded mode is played, what its operator decided.
+    pub(crate) roster: Option<RosterConfig>,
+}
+
+pub(crate) struct Node {
+    pub(crate) replica: ReplicaId,
+    pub(crate) limiter: Limiter,
+    pub(crate) replication: Replication,
+    pub(crate) alive: bool,
+    /// It stands still until then.
+    pub(crate) paused_until: Duration,
+    /// Datagrams that lie in its socket.
+    pub(crate) unread: usize,
+    /// Its core stands still: what it says is made up.
+    pub(crate) is_hostile: bool,
+    pub(crate) clock: Clock,
+    /// Without a CPU model, all work takes no time.
+    pub(crate) cpu: Option<Cpu>,
+    /// Its part in bounded mode, where that is played.
+    pub(crate) steward: Option<Steward>,
+    started: Duration,
+    starts_at: UnixMillis,
+    /// When the pending wake-up fires, so that later ones are not queued again.
+    pub(crate) wake_at: Option<Duration>,
+}
+
+/// The address of the node with this index.
+pub(crate) fn address(index: usize) -> SocketAddr {
+    let [.., high, low] = u32::try_from(index).unwrap_or(u32::MAX).to_be_bytes();
+    SocketAddr::from((Ipv4Addr::new(127, 0, high, low), 7946))
+}
+
+/// The index of the node with this address.
+pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
+    match address {
+        SocketAddr::V4(v4) => {
+            let [_, _, high, low] = v4.ip().octets();
+            Some(usize::from(high) << 8 | usize::from(low))
+        }
+        SocketAddr::V6(_) => None,
+    }
+}
+
+impl Node {
+    /// Lets requests wait up to `patience` for a lease. Every other node understands leases.
+    pub(crate) fn be_patient(&mut self, patience: Duration) {
+        if !patience.is_zero() {
+            self.replication.set_frame_version(FRAME_VERSION_NEWEST);
+        }
+        self.replication.set_confirmation_patience(patience);
+    }
+
+    /// Starts node `index` in a new life at virtual time `now`.
+    pub(crate) fn start(index: usize, config: &NodeConfig, clock: Clock, seed: u64, now: Duration) -> Self {
+        let node: NodeId = format!("n{index:04}")
+            .parse()
+            .expect("letters and digits are a node id");
+        // As long on the wire as in production, so that bytes are counted truly.
+        let generation = config.starts_at.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
+        let generation = match config.roster {
+            // In bounded mode it matters that it is the instant of its boot by its own clock.
+            Some(_) => {
+                let ahead = clock.ahead_ms(now) * 1_000;
+                generation.saturating_add_signed(i64::try_from(ahead).unwrap_or(0))
+            }
+            None => generation,
+        };
+        let replica = ReplicaId {
+            node,
+            generation: Generation(generation),
+        };
+        let limiter = Limiter::new(
+            config.rules.clone(),
+            config.mode,
+            config.significance,
+            config.max_keys,
+        );
+        let counters = Arc::clone(limiter.counters());
+        let mut replication = Replication::new(replica.clone(), counters, config.replication.clone(), seed);
+        let steward = config.roster.clone().map(|roster| {
+            let grace = config.replication.grace;
+            let me = replica.clone();
+            Steward::start(me, address(index), roster, config.mode, &mut replication, grace)
+        });
+        Self {
+            steward,
+            replica,
+            limiter,
+            replication,
+            alive: true,
+            paused_until: Duration::ZERO,
+            unread: 0,
+            is_hostile: false,
+            clock,
+            cpu: None,
+            started: now,
+            starts_at: config.starts_at,
+            wake_at: None,
+        }
+    }
+
+    /// What its clocks show at virtual time `at`.
+    pub(crate) fn now(&self, at: Duration) -> Now {
+        let true_ms = i128::from(self.starts_at.0) + at.as_millis() as i128;
+        let wall = true_ms + self.clock.ahead_ms(at);
+        Now {
+            monotonic: at.saturating_sub(self.started),
+            wall: UnixMillis(u64::try_from(wall).unwrap_or(0)),
+        }
+    }
+
+    /// When it started, in virtual time.
+    pub(crate) fn started(&self) -> Duration {
+        self.started
+    }
+
+    /// The first virtual time, not before `earliest`, at which its wall clock shows `wall`; `None` where that is
+    /// never.
+    pub(crate) fn when_shown(&self, wall: UnixMillis, earliest: Duration) -> Option<Duration> {
+        if self.now(earliest).wall >= wall {
+            return Some(earliest);
+        }
+        let ms = i128::from(wall.0) - i128::from(self.starts_at.0) - i128::from(self.clock.skew_ms);
+        let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock.drift_ppm));
+        let at = u64::try_from(at - 2).unwrap_or(0);
+        // Beyond any simulation.
+        if at > 1 << 40 {
+            return None;
+        }
+        let about = (at..at + 6).map(Duration::from_millis);
+        about
+            .filter(|at| *at > earliest)
+            .find(|at| self.now(*at).wall >= wall)
+    }
+
+    /// What a snapshot holds of it at virtual time `at`.
+    pub(crate) fn snapshot(&self, at: Duration) -> Vec<DeltaRow> {
+        let kept = self
+            .replication
+            .kept_rows(0, u32::MAX, Duration::ZERO, self.now(at).wall);
+        kept.0
+    }
+
+    /// Rows that it evicted, and rows of peers that it refused.
+    pub(crate) fn refusals(&self) -> (u64, u64) {
+        let evicted = self.limiter.counters().stats().evicted;
+        (evicted, self.replication.stats().rows_refused)
+    }
+
+    /// The virtual time at which its monotonic clock shows `monotonic`.
+    pub(crate) fn virtual_time(&self, monotonic: Duration) -> Duration {
+        self.started + monotonic
+    }
+}

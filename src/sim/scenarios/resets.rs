@@ -1,0 +1,311 @@
+//! Clients that start anew, judged by an oracle of its own.
+//!
+//! It knows, for each client, how often it was reset and how many resets the node knew of that admitted a request.
+//! Whatever is lost, cut off, restarted or replayed:
+//!
+//! 1. what a decision counts was admitted by nodes that knew of as many resets: older hits never weigh again;
+//! 2. once the network is whole, all nodes know of the same resets, those of every living node among them;
+//! 3. and then they count exactly what was admitted since the last of them, but for what died with a node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use crate::checks::oracle::Violation;
+use crate::cluster::fault::{Fault, FaultReport};
+use crate::cluster::network::Link;
+use crate::cluster::node::Node;
+use crate::world::state::{World, WorldConfig};
+use weir_core::decide::{Hits, KeyHash, Outcome, Period, RowKey, Rule, RuleId, SyncMode, Window};
+use weir_core::gossip::codec;
+use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval};
+use weir_core::replica::{Generation, ReplicaId};
+
+/// What one run came to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ResetReport {
+    /// Requests that passed.
+    pub admitted: u64,
+    /// Resets.
+    pub resets: u64,
+    /// Of them, those made on a node that had not heard of another one.
+    pub concurrent: u64,
+    /// What went wrong on purpose.
+    pub faults: FaultReport,
+}
+
+/// What happened to one client.
+#[derive(Debug, Default)]
+struct History {
+    /// Hits by the resets that the node knew of, and by the replica that admitted them.
+    admitted: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
+    /// By the replica that was told.
+    resets: BTreeMap<ReplicaId, u64>,
+}
+
+const LIMIT: u64 = 12;
+const CLIENTS: u64 = 4;
+/// The network is whole from then on.
+const HEALS_AT: Duration = Duration::from_secs(6);
+/// All agree so long after it.
+const SETTLES_WITHIN: Duration = Duration::from_secs(8);
+
+struct Run {
+    world: World,
+    rng: SmallRng,
+    clients: BTreeMap<KeyHash, History>,
+    report: ResetReport,
+}
+
+/// Plays the cluster that `seed` stands for.
+///
+/// # Errors
+/// The first thing that the oracle objects to.
+pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
+    let mut rng = SmallRng::seed_from_u64(seed);
+    let rule = Rule::new("reset", [format!("{LIMIT}/day").parse().expect("a valid limit")]);
+    let mut config = WorldConfig::quiet(rng.random_range(2..=5), vec![rule], SyncMode::Gossip);
+    // Every hit is told, so that agreement means the exact total.
+    config.significance.epsilon_permille = 0;
+    config.replication.significance = config.significance;
+    config.link = Link {
+        delay: Duration::from_millis(rng.random_range(1..=30)),
+        jitter: Duration::from_millis(rng.random_range(0..=20)),
+        loss: rng.random_range(0.0..0.4),
+        duplication: rng.random_range(0.0..0.3),
+    };
+    let clients =
+        (1..=CLIENTS).map(|n| KeyHash(u128::from(n).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060) | 1));
+    let mut run = Run {
+        world: World::new(config, seed),
+        rng,
+        clients: clients.map(|key| (key, History::default())).collect(),
+        report: ResetReport::default(),
+    };
+    run.play()?;
+    run.world.heal();
+    run.world.run_until(HEALS_AT + SETTLES_WITHIN / 2)?;
+    run.revive();
+    run.world.run_until(HEALS_AT + SETTLES_WITHIN)?;
+    run.judge_all()?;
+    run.replay()?;
+    run.judge_all()?;
+    run.report.faults = run.world.faults();
+    Ok(run.report)
+}
+
+impl Run {
+    /// Requests, resets and faults, one every few milliseconds.
+    fn play(&mut self) -> Result<(), Violation> {
+        self.world.run_until(Duration::from_secs(1))?;
+        while self.world.now() < HEALS_AT {
+            let next = self.world.now() + Duration::from_millis(self.rng.random_range(1..=40));
+            self.world.run_until(next)?;
+            if self.revive() {
+                continue;
+            }
+            match self.rng.random_range(0..100) {
+                0..=5 => self.reset()?,
+                6..=9 => self.disturb(),
+                _ => self.request()?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts a node where none is left: the last ones had been leaving when others crashed.
+    fn revive(&mut self) -> bool {
+        let is_empty = self.world.alive().is_empty();
+        if is_empty {
+            self.world.inject(&Fault::Restart { node: 0 });
+        }
+        is_empty
+    }
+
+    fn disturb(&mut self) {
+        let alive = self.world.alive();
+        let node = alive[self.rng.random_range(0..alive.len())];
+        let lasts = Duration::from_millis(self.rng.random_range(100..=3_000));
+        let side = vec![node];
+        let fault = match self.rng.random_range(0..8) {
+            0 | 1 if alive.len() > 1 => Fault::Crash { node },
+            2 | 3 => Fault::Restart {
+                node: self.rng.random_range(0..5),
+            },
+            4 => Fault::Join,
+            5 if alive.len() > 1 => Fault::Leave { node },
+            one_way => Fault::Partition {
+                side,
+                one_way: one_way % 2 == 0,
+                lasts,
+            },
+        };
+        self.world.inject(&fault);
+    }
+
+    fn somebody(&mut self) -> (usize, KeyHash) {
+        let alive = self.world.alive();
+        let node = alive[self.rng.random_range(0..alive.len())];
+        let client = self.rng.random_range(0..self.clients.len());
+        (node, *self.clients.keys().nth(client).expect("one of them"))
+    }
+
+    fn request(&mut self) -> Result<(), Violation> {
+        let (node, client) = self.somebody();
+        let known = known(self.world.node(node), self.row(), client);
+        let decision = self.world.request(node, 0, client, Hits::ONE)?;
+        let history = self.clients.get_mut(&client).expect("a client");
+        if decision.outcome == Outcome::Admitted {
+            self.report.admitted += 1;
+            let replica = self.world.node(node).replica.clone();
+            *history
+                .admitted
+                .entry(known)
+                .or_default()
+                .entry(replica)
+                .or_default() += 1;
+        }
+        self.judge(node, client)
+    }
+
+    fn reset(&mut self) -> Result<(), Violation> {
+        let (node, client) = self.somebody();
+        let before = known(self.world.node(node), self.row(), client);
+        let history = self.clients.get_mut(&client).expect("a client");
+        let all: u64 = history.resets.values().sum();
+        self.report.resets += 1;
+        self.report.concurrent += u64::from(before < all);
+        let replica = self.world.node(node).replica.clone();
+        *history.resets.entry(replica).or_default() += 1;
+        self.world.reset(node, 0, client)?;
+        if known(self.world.node(node), self.row(), client) != before + 1 {
+            return Err(self.world.violation(format!("n{node} forgot a reset at once")));
+        }
+        self.judge(node, client)
+    }
+
+    /// The rule, and the day that all of it happens on.
+    fn row(&self) -> (RuleId, Window) {
+        let window = Period::Day.window_at(self.world.true_wall());
+        (self.world.rule(0).id(Period::Day), window)
+    }
+
+    /// What `node` counts of `client` was admitted since the resets that it knows of.
+    fn judge(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
+        let at = self.world.node(node);
+        let known = known(at, self.row(), client);
+        let counted = counted(at, self.row(), client);
+        let since = self.clients[&client].admitted.get(&known);
+        let since: u64 = since.into_iter().flat_map(BTreeMap::values).sum();
+        if counted > since {
+            let what =
+                format!("n{node} counts {counted} of {client} after {known} resets, {since} were admitted");
+            return Err(self.world.violation(what));
+        }
+        Ok(())
+    }
+
+    /// All know the same, and no less than they should.
+    fn judge_all(&self) -> Result<(), Violation> {
+        let alive = self.world.alive();
+        let living = |replica: &ReplicaId| {
+            alive
+                .iter()
+                .any(|node| self.world.node(*node).replica == *replica)
+        };
+        for (client, history) in &self.clients {
+            let resets = alive
+                .iter()
+                .map(|node| known(self.world.node(*node), self.row(), *client));
+            let resets: Vec<u64> = resets.collect();
+            let least: u64 = history
+                .resets
+                .iter()
+                .filter(|(by, _)| living(by))
+                .map(|(_, n)| n)
+                .sum();
+            let all: u64 = history.resets.values().sum();
+            if resets
+                .iter()
+                .any(|known| *known != resets[0] || !(least..=all).contains(known))
+            {
+                let what = format!("of {least} to {all} resets of {client} the nodes know {resets:?}");
+                return Err(self.world.violation(what));
+            }
+            let since = history.admitted.get(&resets[0]);
+            let since: Vec<_> = since.into_iter().flatten().collect();
+            let least: u64 = since.iter().filter(|(by, _)| living(by)).map(|(_, n)| *n).sum();
+            for node in &alive {
+                self.judge(*node, *client)?;
+                let counted = counted(self.world.node(*node), self.row(), *client);
+                if counted < least {
+                    let what = format!(
+                        "n{node} counts {counted} of {client}, {least} were admitted since its reset"
+                    );
+                    return Err(self.world.violation(what));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Somebody sends to everybody that each client had used up its limit, as it may have had before its resets.
+    fn replay(&mut self) -> Result<(), Violation> {
+        let (rule, window) = self.row();
+        let old = ReplicaId {
+            node: "n0000".parse().expect("a valid id"),
+            generation: Generation(1),
+        };
+        // A reset that died with its node is none: such a client still has its counts.
+        let anybody = self.world.node(self.world.alive()[0]);
+        let was_reset = self
+            .clients
+            .iter()
+            .filter(|(client, _)| known(anybody, (rule, window), **client) > 0);
+        let rows = (1..).zip(was_reset).map(|(version, (client, _))| DeltaRow {
+            version,
+            subject: None,
+            key: RowKey {
+                rule,
+                window,
+                key: *client,
+            },
+            count: LIMIT * 9,
+            grants: Vec::new(),
+        });
+        let rows: Vec<_> = rows.collect();
+        let to = rows.len() as u64;
+        let delta = Delta {
+            log: old.clone(),
+            interval: Interval { after: 0, to },
+            complete_at: to,
+            paused: false,
+            rows,
+        };
+        if to > 0 {
+            let frame = codec::encode(&Frame {
+                sender: old,
+                sent_at: self.world.true_wall(),
+                body: Body::Deltas(vec![delta]),
+            });
+            self.world.replay(&frame);
+        }
+        self.world.run_until(self.world.now() + Duration::from_secs(2))
+    }
+}
+
+/// How many resets of `client` a node knows of.
+fn known(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
+    node.limiter.counters().resets(rule, window, client)
+}
+
+/// What a node counts of `client`.
+fn counted(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
+    let counters = node.limiter.counters();
+    let key = counters.present_key(rule, window, client);
+    let row = counters.find(&RowKey { rule, window, key });
+    row.and_then(|row| counters.view(row))
+        .map_or(0, |view| view.total())
+}

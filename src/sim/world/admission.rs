@@ -1,0 +1,433 @@
+//! Drives the admission state machine in virtual time, as the proxy does in real time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use super::exchanges::Slots;
+use super::state::{Event, World};
+use super::token_checks;
+use crate::checks::eviction::Touched;
+use crate::checks::oracle::Violation;
+use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, KeyHash, Outcome, RowKey, WaitLimits};
+use weir_core::limit::Permit;
+
+/// One request.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// What it is charged, each to another rule.
+    pub charges: SmallVec<[Charge; 2]>,
+    /// How long it waits for tokens at most. [`World::set_confirmation_patience`] bounds its wait for a lease.
+    pub wait: Duration,
+    /// Its client goes away after so long, unless it was answered.
+    pub stays: Duration,
+}
+
+/// What became of requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WaitReport {
+    /// Admitted at once.
+    pub at_once: u64,
+    /// Admitted after waiting.
+    pub served: u64,
+    /// Denied at once.
+    pub denied: u64,
+    /// Denied after waiting until nobody had any rights.
+    pub exhausted: u64,
+    /// Denied at their deadline, or decided then without a lease.
+    pub timed_out: u64,
+    /// Denied because too many waited.
+    pub turned_away: u64,
+    /// Gone while they waited.
+    pub gone: u64,
+    /// How long those that were served waited.
+    pub waits: Vec<Duration>,
+    /// How long those that were denied after all waited.
+    pub in_vain: Vec<Duration>,
+}
+
+impl std::ops::AddAssign for WaitReport {
+    fn add_assign(&mut self, other: Self) {
+        self.at_once += other.at_once;
+        self.served += other.served;
+        self.denied += other.denied;
+        self.exhausted += other.exhausted;
+        self.timed_out += other.timed_out;
+        self.turned_away += other.turned_away;
+        self.gone += other.gone;
+        self.waits.extend(other.waits);
+        self.in_vain.extend(other.in_vain);
+    }
+}
+
+impl Request {
+    /// A request with one charge, whose client waits for the answer.
+    pub(crate) fn of(charge: Charge, wait: Duration) -> Self {
+        Self {
+            charges: [charge].as_slice().into(),
+            wait,
+            stays: Duration::MAX,
+        }
+    }
+}
+
+impl WaitReport {
+    /// Of the waits of those that were served, the one that so many of a hundred do not exceed.
+    #[must_use]
+    pub fn percentile(&self, percent: usize) -> Option<Duration> {
+        let mut waits = self.waits.clone();
+        waits.sort_unstable();
+        let rank = (waits.len() * percent).div_ceil(100).max(1);
+        waits.get(rank - 1).copied()
+    }
+}
+
+/// What happens to a request once it is admitted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Exchange {
+    /// Identifies it in [`Waits::answers`].
+    pub(crate) id: Option<usize>,
+    /// How long it keeps its concurrency slots and its holds.
+    pub(crate) lasts: Duration,
+    /// The cost that its response implies, for the rules that count responses.
+    pub(crate) cost: u64,
+}
+
+/// A request that waits.
+struct Waiter {
+    node: usize,
+    request: Request,
+    since: Duration,
+    exchange: Exchange,
+    admission: Admission,
+    /// The deadline for which an event is scheduled.
+    timer: Option<Duration>,
+}
+
+/// Those who wait, and whom to look at.
+#[derive(Default)]
+pub(crate) struct Waits {
+    waiters: BTreeMap<u64, Waiter>,
+    rung: Arc<Mutex<VecDeque<u64>>>,
+    serial: u64,
+    pub(crate) report: WaitReport,
+    /// Follow admissions near the limit until every node knows of them.
+    pub(crate) measures_convergence: bool,
+    /// Every final decision with its time and node, if they are kept.
+    pub(crate) log: Option<Vec<(Duration, usize, Decision)>>,
+    /// The admitted requests of each client, if they are kept.
+    pub(crate) admitted: Option<BTreeMap<KeyHash, u64>>,
+    /// The decisions of the exchanges that have an ID, with their times.
+    pub(crate) answers: Vec<(usize, Duration, Decision)>,
+    pub(crate) slots: Slots,
+}
+
+/// Says which request was woken.
+struct Bell {
+    waiter: u64,
+    rung: Arc<Mutex<VecDeque<u64>>>,
+}
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        lock(&self.rung).push_back(self.waiter);
+    }
+}
+
+fn lock(rung: &Mutex<VecDeque<u64>>) -> MutexGuard<'_, VecDeque<u64>> {
+    rung.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Waits {
+    /// Adds a request that waits, and returns its id.
+    fn insert(&mut self, waiter: Waiter) -> u64 {
+        self.serial += 1;
+        self.waiters.insert(self.serial, waiter);
+        self.serial
+    }
+
+    /// Returns whether requests wait at `node`, or have its slots or holds.
+    #[cfg(test)]
+    pub(crate) fn has_requests(&self, node: usize) -> bool {
+        self.waiters.values().any(|waiter| waiter.node == node) || self.slots.has_requests(node)
+    }
+
+    /// Drops all who wait at `node`.
+    pub(crate) fn abandon(&mut self, node: usize) {
+        let before = self.waiters.len();
+        self.waiters.retain(|_, waiter| waiter.node != node);
+        self.slots.abandon(node);
+        self.report.gone += (before - self.waiters.len()) as u64;
+    }
+}
+
+impl World {
+    /// A client asks `node` now; whether it waits, and what becomes of it, is in [`World::waits`].
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn arrive(&mut self, node: usize, request: Request) -> Result<(), Violation> {
+        self.arrive_for(node, request, Duration::ZERO)
+    }
+
+    /// [`World::arrive`] for a request whose exchange `lasts` this long once it is admitted.
+    pub(crate) fn arrive_for(
+        &mut self,
+        node: usize,
+        request: Request,
+        lasts: Duration,
+    ) -> Result<(), Violation> {
+        let exchange = Exchange {
+            lasts,
+            ..Exchange::default()
+        };
+        self.begin(node, request, exchange)
+    }
+
+    /// [`World::arrive`] for a request that continues as `exchange` if it is admitted.
+    pub(crate) fn begin(
+        &mut self,
+        node: usize,
+        request: Request,
+        exchange: Exchange,
+    ) -> Result<(), Violation> {
+        self.oracle.offered += 1;
+        let at = &self.nodes[node];
+        let lead = at.limiter.counters().lead();
+        let decision = at
+            .limiter
+            .check_with(&request.charges, lead, at.now(self.now).wall);
+        if decision.short.is_empty() {
+            let report = &mut self.waits.report;
+            match decision.outcome {
+                Outcome::Admitted => report.at_once += 1,
+                Outcome::Denied { .. } => report.denied += 1,
+            }
+            self.start_exchange(node, &request.charges, (&decision, Permit::default()), exchange);
+            self.record(node, &request.charges, &decision)?;
+            return self.serve();
+        }
+        let admission = Admission::new(
+            decision,
+            WaitLimits::new(request.wait, self.confirmation_patience).with_queues(),
+        );
+        let gives_up_at = self.now.checked_add(request.stays);
+        let waiter = self.waits.insert(Waiter {
+            node,
+            request,
+            since: self.now,
+            exchange,
+            admission,
+            timer: None,
+        });
+        if let Some(at) = gives_up_at {
+            self.at(
+                at,
+                Event::WaitOver {
+                    waiter,
+                    is_given_up: true,
+                },
+            );
+        }
+        self.advance(waiter)?;
+        self.serve()
+    }
+
+    /// What became of the requests so far.
+    #[must_use]
+    pub fn waits(&self) -> &WaitReport {
+        &self.waits.report
+    }
+
+    /// Requests that wait now.
+    #[must_use]
+    pub fn waiting(&self) -> usize {
+        self.waits.waiters.len()
+    }
+
+    /// The deadline of a request has passed, or its client disconnects.
+    pub(crate) fn wait_over(&mut self, id: u64, is_given_up: bool) -> Result<(), Violation> {
+        if !is_given_up {
+            return self.advance(id);
+        }
+        self.waits.report.gone += u64::from(self.waits.waiters.remove(&id).is_some());
+        Ok(())
+    }
+
+    /// Advances the requests that were woken.
+    pub(crate) fn serve(&mut self) -> Result<(), Violation> {
+        loop {
+            let Some(id) = lock(&self.waits.rung).pop_front() else {
+                return Ok(());
+            };
+            self.advance(id)?;
+        }
+    }
+
+    fn advance(&mut self, id: u64) -> Result<(), Violation> {
+        let Some(mut waiter) = self.waits.waiters.remove(&id) else {
+            return Ok(());
+        };
+        if let Some(at) = self.resumes_at(waiter.node) {
+            self.waits.waiters.insert(id, waiter);
+            let (waiter, is_given_up) = (id, false);
+            self.at(at, Event::WaitOver { waiter, is_given_up });
+            return Ok(());
+        }
+        let waker = Waker::from(Arc::new(Bell {
+            waiter: id,
+            rung: Arc::clone(&self.waits.rung),
+        }));
+        let (node, at) = (waiter.node, &self.nodes[waiter.node]);
+        let context = &mut Context::from_waker(&waker);
+        let progress = waiter
+            .admission
+            .poll(&at.limiter, &waiter.request.charges, at.now(self.now), context);
+        let wakes = waiter.admission.take_wake();
+        if let Poll::Ready(end) = progress {
+            self.finish(waiter, end)?;
+        } else {
+            let deadline = waiter
+                .admission
+                .deadline()
+                .map(|deadline| at.virtual_time(deadline));
+            if let Some(at) = deadline.filter(|_| deadline != waiter.timer) {
+                self.at(
+                    at,
+                    Event::WaitOver {
+                        waiter: id,
+                        is_given_up: false,
+                    },
+                );
+            }
+            waiter.timer = deadline;
+            self.waits.waiters.insert(id, waiter);
+        }
+        if wakes { self.announce(node, &[]) } else { Ok(()) }
+    }
+
+    fn finish(&mut self, waiter: Waiter, end: AdmissionEnd) -> Result<(), Violation> {
+        let Waiter {
+            node,
+            request,
+            since,
+            exchange,
+            mut admission,
+            ..
+        } = waiter;
+        let has_waited =
+            admission.has_waited_for_tokens() || admission.has_waited_for_lease() || admission.has_queued();
+        let permit = admission.take_permit();
+        let is_unleased = admission.is_unleased();
+        let decision = admission.into_decision();
+        let is_admitted = decision.outcome == Outcome::Admitted;
+        let report = &mut self.waits.report;
+        *match end {
+            AdmissionEnd::QueueFull => &mut report.turned_away,
+            _ if is_unleased => &mut report.timed_out,
+            _ if is_admitted => &mut report.served,
+            _ if !has_waited => &mut report.denied,
+            AdmissionEnd::TimedOut => &mut report.timed_out,
+            _ => &mut report.exhausted,
+        } += 1;
+        if has_waited {
+            let times = if is_admitted {
+                &mut report.waits
+            } else {
+                &mut report.in_vain
+            };
+            times.push(self.now - since);
+        }
+        self.start_exchange(node, &request.charges, (&decision, permit), exchange);
+        self.record(node, &request.charges, &decision)
+    }
+
+    /// Wakes the gossip thread of `node`.
+    pub(crate) fn announce(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
+        let now = self.nodes[node].now(self.now);
+        let at = &mut self.nodes[node];
+        match &mut at.cpu {
+            Some(cpu) => cpu.is_woken = true,
+            None => at.replication.handle_local_change(now),
+        }
+        self.settle(node, touched)
+    }
+
+    /// Tells the oracle of a final decision, and checks the invariants.
+    fn record(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
+        let is_admitted = decision.outcome == Outcome::Admitted;
+        #[cfg(test)]
+        crate::digest::record_decision(self.now, node, decision);
+        self.note(|| format!("n{node} {charges:x?} {decision:?}"));
+        let mut rows: SmallVec<[(RowKey, u64); 4]> = SmallVec::new();
+        for state in decision.windows.iter().filter(|state| state.is_window()) {
+            let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
+                continue;
+            };
+            let limiter = &self.nodes[node].limiter;
+            let rule = limiter.rules()[state.rule].id(state.period);
+            let key = limiter.counters().present_key(rule, state.window, charge.key);
+            let row = RowKey {
+                rule,
+                window: state.window,
+                key,
+            };
+            rows.push((row, state.limit));
+            if is_admitted {
+                self.admit(node, row, state.limit, charge.hits.get().into())?;
+                if self.waits.measures_convergence && state.remaining * 10 <= state.limit {
+                    self.follow(node, row);
+                }
+            }
+        }
+        self.oracle.total += u64::from(is_admitted);
+        if let (Some(admitted), Some(charge)) = (&mut self.waits.admitted, charges.first()) {
+            *admitted.entry(charge.key).or_default() += u64::from(is_admitted);
+        }
+        if let Some(log) = &mut self.waits.log {
+            log.push((self.now, node, decision.clone()));
+        }
+        for (row, limit) in rows
+            .iter()
+            .filter(|_| self.config.judge && self.config.bounded.is_some())
+        {
+            self.check_consumed(node, row)?;
+            if is_admitted {
+                self.check_rights(row, *limit)?;
+            }
+        }
+        let touched: Vec<_> = rows
+            .iter()
+            .map(|(row, _)| Touched {
+                row: *row,
+                claimed: None,
+            })
+            .collect();
+        if decision.due.is_due() {
+            self.announce(node, &touched)
+        } else if self.config.judge && self.config.bounded.is_none() {
+            self.settle(node, &touched)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn admit(&mut self, node: usize, row: RowKey, limit: u64, hits: u64) -> Result<(), Violation> {
+        let at = &self.nodes[node];
+        let counters = at.limiter.counters();
+        let view = counters.find(&row).and_then(|found| counters.view(found));
+        self.oracle.count(row, &at.replica, hits);
+        let admission = token_checks::Admission {
+            row,
+            limit,
+            hits,
+            is_bounded: view.is_some_and(|view| view.bounded),
+            by_newcomer: at.started() >= self.switched_at,
+        };
+        let judged = self.promise.admitted(&admission);
+        judged.map_err(|what| self.violation(format!("n{node}: {what}")))
+    }
+}

@@ -1,0 +1,48 @@
+//! Repairs end: once the network is whole and everybody knows everything, nobody sends anybody what it lacks.
+
+use std::time::Duration;
+
+use super::state::World;
+use crate::checks::oracle::Violation;
+
+/// Repairs are over when none was sent for so long: five rounds of digests.
+const QUIET: Duration = Duration::from_millis(500);
+
+/// They must be over within this. Where clocks differ, some nodes forget the rows of ended windows before others do.
+const ENDS_WITHIN: Duration = Duration::from_secs(6);
+
+impl World {
+    /// Runs until no node repairs another any more, and every one of them has caught up.
+    ///
+    /// # Errors
+    /// Repairs go on, or somebody still waits for counts.
+    pub(crate) fn check_repairs_end(&mut self) -> Result<(), Violation> {
+        let deadline = self.now + ENDS_WITHIN;
+        let (mut sent, mut quiet_from) = (self.repairs_sent(), self.now);
+        while self.now < quiet_from + QUIET || self.learner().is_some() {
+            self.run_until(self.now + Duration::from_millis(50))?;
+            let sent_by_now = self.repairs_sent();
+            if sent_by_now != sent {
+                (sent, quiet_from) = (sent_by_now, self.now);
+            }
+            if self.now > deadline {
+                let learner = self.learner();
+                let what =
+                    format!("{sent} frames of repairs, and no end; {learner:?} still waits for counts");
+                return Err(self.violation(what));
+            }
+        }
+        Ok(())
+    }
+
+    /// A node that has not caught up.
+    fn learner(&self) -> Option<usize> {
+        let learns = |node: &usize| !self.replication(*node).is_caught_up();
+        self.alive().into_iter().find(learns)
+    }
+
+    fn repairs_sent(&self) -> u64 {
+        let all = self.alive().into_iter();
+        all.map(|node| self.replication(node).stats().repairs).sum()
+    }
+}
