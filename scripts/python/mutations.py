@@ -47,17 +47,17 @@ def skip(name: str, file: str, function: str, result: str, test: str) -> Mutatio
 LEASE = "replication/lease"
 MUTATIONS = [
     # Rules that only a cluster breaks.
-    skip("no-bans", "limit/limiter/gates.rs", "count_denial", "", NO_FAULT),
+    skip("no-bans", "decide/limiter/gates.rs", "count_denial", "", NO_FAULT),
     Mutation(
         "no-sliding",
-        "limit/sliding.rs",
+        "table/sliding.rs",
         "let weighted = scale_up(previous.hits, left, length);",
         "$ if ON { return 0; }",
         NO_FAULT,
     ),
-    skip("no-queues", "limit/admission/gated.rs", "queue_of", "None", NO_FAULT),
-    skip("no-response-queue", "limit/admission/gated.rs", "response_queue_of", "None", NO_FAULT),
-    skip("reset-keeps-bucket", "limit/limiter/gates.rs", "reset_gate", "", NO_FAULT),
+    skip("no-queues", "decide/admission/gated.rs", "queue_of", "None", NO_FAULT),
+    skip("no-response-queue", "decide/admission/gated.rs", "response_queue_of", "None", NO_FAULT),
+    skip("reset-keeps-bucket", "decide/limiter/gates.rs", "reset_gate", "", NO_FAULT),
     Mutation(
         "silent-peer-blocks-pools",
         f"{LEASE}/pool_ledger.rs",
@@ -68,7 +68,7 @@ MUTATIONS = [
     # Leases of windows.
     Mutation(
         "double-implicit-lease",
-        "limit/lease.rs",
+        "lease/window/size.rs",
         "(room / (2 * nodes.max(1))).max(1)",
         "$ * if ON { 3 } else { 1 }",
         NO_FAULT,
@@ -106,7 +106,7 @@ MUTATIONS = [
     # Buckets and slots.
     Mutation(
         "own-costs-count-as-holds",
-        "limit/pool/state/account.rs",
+        "lease/pool/state/account.rs",
         "self.shape.refill_nanos(uncharged)",
         "if ON { 0 } else { $ }",
         NO_FAULT,
@@ -127,7 +127,7 @@ MUTATIONS = [
     ),
     Mutation(
         "polled-tokens-charged-twice",
-        "limit/pool/state/account.rs",
+        "lease/pool/state/account.rs",
         "self.charged.wrapping_sub(self.spent()).min(0)",
         "if ON { 0 } else { $ }",
         "tests::levels::a_new_arbiter_charges",
@@ -141,7 +141,7 @@ MUTATIONS = [
     ),
     Mutation(
         "costs-wait-for-the-tick",
-        "limit/pool/state.rs",
+        "lease/pool/state/mod.rs",
         "self.uncharged() > self.shape.significant()",
         "$ && !ON",
         "tests::levels::a_crash_returns",
@@ -170,12 +170,12 @@ MUTATIONS = [
     ),
     Mutation(
         "client-limits-misread-levels",
-        "limit/bucket.rs",
+        "lease/bucket/shape.rs",
         "else if has_same_rule",
         "$ && !ON",
         "tests::changes::a_client_limit_on_a_single_node",
     ),
-    skip("refunds-are-lost", "limit/pool/balance.rs", "keep_holds", "", NO_FAULT),
+    skip("refunds-are-lost", "lease/bucket/balance.rs", "keep_holds", "", NO_FAULT),
     skip("no-standby", f"{LEASE}/standby.rs", "slots_of", "0", FAULTY_NODE),
     skip("no-urgent-levels", f"{LEASE}/pool_ledger.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
     skip("no-quiet-nodes", f"{LEASE}/pool_ledger.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
@@ -236,7 +236,7 @@ MUTATIONS = [
     skip("no-lag", f"{LEASE}/stall.rs", "lag", "", FAULTY_NODE),
     Mutation("leaving-is-silent", f"{LEASE}/handover.rs", "if self.is_leaving", "$ && !ON", NO_FAULT),
     skip("takeovers-unreported", f"{LEASE}/health.rs", "note_takeover", "", PARTITION),
-    skip("full-table-unreported", "limit/counters/losses.rs", "counters", "0", FULL_TABLE),
+    skip("full-table-unreported", "table/capacity_loss.rs", "counters", "0", FULL_TABLE),
     skip("starvation-blames-network", f"{LEASE}/link.rs", "note_slow", "", STARVED),
     skip("starvation-blames-clock", f"{LEASE}/handover.rs", "is_behind", "false", STARVED),
 ]

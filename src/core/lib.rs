@@ -1,29 +1,39 @@
 //! The rate limiter and its replication protocol, without I/O.
 //!
-//! Start at [`limit::Limiter::check`], which decides a request. Then read:
+//! Start at [`decide::Limiter::check`], which decides a request. In reading order:
 //!
-//! - [`limit`]: counters and the admission decision.
-//! - [`replica`]: node IDs, and the generations that distinguish restarts of a node.
-//! - [`replication`]: the state machine that replicates counters and grants leases, and its wire format.
+//! - [`table`]: the lock-free counter table that request threads and the gossip thread share.
+//! - [`decide`]: the admission decision, and requests that wait.
+//! - [`gossip`]: the state machine that replicates counters, and its wire format.
+//! - [`lease`]: burst protection for windows, token buckets and concurrency limits.
 //! - [`bounded`]: the roster, shares and token transfers of bounded mode.
+//! - [`clients`]: runtime limits, bans and names of single clients.
 //! - [`membership`]: node liveness and cluster-wide state, such as the sync mode and runtime limit changes.
-//! - [`readings`]: counts for the admin API.
-//! - [`text`]: escaping of untrusted text for logs and terminals.
+//! - [`readings`], [`number`]: counts for the admin API, and numbers as header values.
 //!
-//! This crate has no runtime, socket, file, clock or random generator. Time and randomness are arguments, so the simulator runs the
-//! production code.
+//! Rules, keys and windows come from `weir-rules`, as do [`replica`] and [`text`].
+//!
+//! This crate has no runtime, socket, file, clock or random generator. Time and randomness are arguments, so the
+//! simulator runs the production code.
 
 pub mod bounded;
 pub mod clients;
 pub mod decide;
 pub mod gossip;
-mod lease;
+pub mod lease;
 pub mod membership;
 pub mod number;
 pub mod readings;
-mod table;
+pub mod table;
 
 pub use weir_rules::text;
+pub use weir_rules::{
+    Algorithm, Combination, Companion, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings,
+    HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, Missing,
+    Money, Now, Overflow, Period, Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions,
+    RuleScope, RuleSet, Significance, Statuses, SyncMode, TokenCost, Tokens, UnixMillis, Who, Window,
+    WindowLimit, Windows, WithoutShare, is_model_match, without_parameter,
+};
 
 /// Node IDs, and the generations that distinguish restarts of a node.
 pub mod replica {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 
-use weir_core::decide::{LimitKind, SyncMode, WindowLimit};
+use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 /// The default of `--upstream-delay`.
 pub const UPSTREAM_DELAY: Duration = Duration::from_millis(500);

@@ -19,9 +19,8 @@ use crate::world::admission::Request;
 use crate::world::membership::BoundedWorld;
 use crate::world::state::{World, WorldConfig};
 use weir_core::bounded::{RosterConfig, RosterRecord};
-use weir_core::decide::{
-    Charge, Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WaitLimits, WindowLimit,
-};
+use weir_core::decide::{Charge, WaitLimits};
+use weir_core::{Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 
 /// Requests of one plan at most: some minutes of work.
 const REQUESTS_MAX: f64 = 5_000_000.0;

@@ -1,13 +1,15 @@
-//! The bounded mode's rules: who may spend how much, so that the sum never exceeds the limit.
+//! Bounded mode: divides a limit among nodes, so that their sum never exceeds it. `docs/internals/bounded.md` has the
+//! proof.
 //!
-//! Owns the roster (who holds a share of a window), the shares, the transfer rules and the wills; the
-//! proof that they keep the promise is `docs/internals/bounded.md`. Promises to do no I/O, to read no clock and to
-//! draw no randomness: what was heard and the time come in as arguments, and what to publish comes out.
+//! Received records and the time are arguments, and the records to publish are results. In reading order:
 //!
-//! In reading order: [`record`](RosterRecord) (what a replica publishes), [`Roster`] (who takes a share of
-//! which window), [`Membership`] (how large it is), [`Rights`] (how it moves), [`Estate`] (who inherits it),
-//! [`Escrow`] (one node's roster and estate at work).
-//! `rules` names the parts that the model checker breaks one at a time, to show that each is needed.
+//! - `record`: the record that a replica publishes.
+//! - `roster`, `blocked`: the replicas that take a share of each window, and the reasons not to.
+//! - `share`, `share_source`: the size of a share, and how the counter table obtains it.
+//! - `rights`, `transfer`: the rules and the protocol of token transfers.
+//! - `will`: the heirs of a replica that leaves.
+//! - `escrow`: connects the roster and wills of one node.
+//! - `safety_rules`: the rules that the model checks disable one at a time, to show that each is needed.
 
 mod blocked;
 pub(crate) mod escrow;
@@ -32,4 +34,6 @@ pub use record::{RecordError, RosterRecord};
 pub use rights::{Account, Answer, Ask, Rights, allowance};
 pub use roster::{MemberStatus, Roster, RosterConfig};
 pub use share::{Membership, ShareTable, priority, replica_hash};
+pub use share_source::{NoShares, Shares};
+pub use transfer::TransferStats;
 pub use will::{Bequest, Estate, EstateError, EstateRecord, Will, heir};

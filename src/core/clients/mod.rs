@@ -1,11 +1,14 @@
 //! Replicated state about single clients: runtime limits, operator bans, names and tiers (docs/internals/adr/0055).
 //!
-//! `record` defines the records and how they merge, and `table` stores them with a change log, which
-//! [`sync::ClientSync`] sends to peers. `access` connects them to the rules, and `survey` describes the state that
-//! is not replicated to a peer that asks for it. `meter` counts the hits for usage reports.
+//! A decision reads these tables only for rules that have an active or recent record. It then locks one shard briefly.
+//! In reading order:
 //!
-//! A decision reads these tables only for rules that have an active or recent record, which `families` tracks. It then locks one
-//! shard briefly.
+//! - `record`, `table`: the records and their merge functions, and their storage with a change log.
+//! - `access`, `families`: connect records to the rules, and track the rules that have records.
+//! - `sync`: sends the change log to peers.
+//! - `key_names`, `denied_keys`: the clients that this node saw and denied.
+//! - `survey`: describes unreplicated state to a peer that asks for it.
+//! - `meter`: counts hits for usage reports.
 
 mod access;
 pub(crate) mod denied_keys;
@@ -23,11 +26,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::AtomicBool;
 
 pub use self::access::{Clients, TooManyOverrides};
+pub use self::denied_keys::{DeniedKey, DeniedKeys};
+pub use self::key_names::KeyNames;
 pub(super) use self::meter::Meter;
 pub use self::meter::Terms;
 use self::record::Profile;
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
+pub use self::sync::{ClientSync, Endpoint, SurveyMessage, SyncContext};
 use self::table::Table;
 pub(crate) use self::table::{ReadOptions, Stream};
 use crate::decide::rules::compiled::RuleTable;

@@ -1,4 +1,4 @@
-//! Detects steps of the wall clock, and decides which rows to keep because of them. `lease/stall.rs` detects stalls.
+//! Detects steps of the wall clock, and decides which rows to keep because of them. `lease/peers/stall.rs` detects stalls.
 
 use std::time::Duration;
 

@@ -1,25 +1,19 @@
-//! The state machine that spreads rows between replicas and repairs loss, and its wire codec.
+//! Replicates counter rows between nodes, and repairs message loss.
 //!
-//! Sans-IO: `handle_*` takes what happened, `poll_*` gives what to do. Owns the peers' rows, the version
-//! logs and the digests. Promises to do no I/O and to read no clock, and that whatever a peer sends is
-//! bounded before it is believed.
+//! Sans-IO: `handle_*` takes events, and `poll_*` returns actions. All input from a peer is bounded before it is used.
+//! In reading order:
 //!
-//! `machine` is the machine: it reads in the order of events, and says who is told of what. Its parts own their state:
-//!
-//! - `origin`: who counts, and who of them lives
-//! - `row_store`, `row`: who counted how much of each row
-//! - `held_log`, `progress`, `log`: where rows stand in each replica's log, how far it is held, and what is missing
-//! - `unsent`, `push_load`: which rows leave when
-//! - `compose`, `outbox`: logs cut into deltas, and the frames that leave
-//! - `digest`, `catch_up`: what this node holds, what a peer lacks, and what there is to catch up with
-//! - `repair_flow`: the pace of long repairs
-//! - `transfer`: how rights to bounded rows move
-//! - `lease`: burst protection in gossip mode; `confirmations`: answers to nodes of version 0.2
-//! - `restore`: what outlives the process
-//! - `audit`: what windows that are over came to
-//! - `time_watch`: that this node stood still, or that its clock was set
-//!
-//! What crosses the wire is [`codec`]; what may be tuned, `config`; what is shown, `status`.
+//! - `machine`: [`Replication`], which connects the parts below, leases and bounded mode.
+//! - `rows`: the count of each replica in each row.
+//! - `log`: the version log of each replica.
+//! - `push`: when a changed row is sent.
+//! - `repair`: anti-entropy.
+//! - `send`, [`codec`]: outgoing frames, and the wire format.
+//! - `snapshot`: the rows that survive a restart.
+//! - `clock_steps`: steps of the wall clock.
+//! - `audit`: admitted hits of finished windows, compared with their limits.
+//! - `confirmations`: answers to nodes of version 0.2.
+//! - `config`, `status`: settings and reports.
 
 mod audit;
 pub(crate) mod clock_steps;
@@ -27,14 +21,12 @@ pub mod codec;
 mod config;
 mod confirmations;
 pub(crate) mod log;
+mod machine;
 pub(crate) mod push;
 mod repair;
 pub(crate) mod rows;
 pub(crate) mod send;
 mod snapshot;
-
-mod machine;
-
 mod status;
 
 pub use self::audit::{AuditReading, Excess, ExcessTotal, WindowAudit};
@@ -42,9 +34,6 @@ pub use self::codec::FrameError;
 pub use self::config::ReplicationConfig;
 pub use self::machine::Replication;
 pub use self::status::{Claim, Kept, PeerStatus, ReplicationStats};
-pub use crate::bounded::transfer::TransferStats;
-pub use crate::clients::sync::{ClientSync, Endpoint, SurveyMessage, SyncContext};
-pub use crate::lease::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use clock_steps::TimeNotice;
 pub use send::outbox::Transmit;
 pub use snapshot::sort_kept;

@@ -1,12 +1,15 @@
 //! Burst protection in gossip mode: per-key leases on top of the G-Counters (docs/internals/protocol.md, §14).
 //!
-//! Counts stay the only durable state. Leases decide which node may spend the rest of a limit while counts are in transit.
+//! Counts stay the only durable state. Leases decide which node may spend the rest of a limit while counts are in
+//! transit. In reading order:
 //!
-//! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
-//! (accounts applied to rows and waiting requests), `link`, `peers` and `arbiters` (probes, batching and arbiters),
-//! `stall` and `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
-//! `pool_entry` and `standby` (token buckets and concurrency limits, which `pool_model` checks).
-//! The sizes of leases are in `limit/lease.rs`.
+//! - `peers`: links, arbiters and stalls, for all kinds of leases.
+//! - `window`: leases of window limits. Independent of the next three.
+//! - `pool`: the lease protocol that token buckets and concurrency limits share.
+//! - `bucket`: the arithmetic of token buckets.
+//! - `slots`: the parts that concurrency slots and holds add.
+//! - `timed_table`: short-lived state by row.
+//! - `health`: reports for operators.
 
 pub(crate) mod bucket;
 mod health;
@@ -40,7 +43,10 @@ use window::ledger::Ledger;
 use window::participants::Lead;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
+pub use peers::heartbeat::Pulse;
 pub(super) use peers::stall::GossipStatus;
+pub use pool::Permit;
+pub use window::participants::Lead;
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
 const LEDGER_IDLE: Duration = Duration::from_secs(2);

@@ -1,6 +1,8 @@
-//! What nodes know of each other, and agree on: who is alive, the sync mode, changed limits.
+//! The state that nodes agree on, computed from membership reports and the time.
 //!
-//! Pure: what membership reports and the time come in, one consistent view goes out.
+//! - `members`: the live nodes.
+//! - `mode`: the cluster-wide sync mode.
+//! - `limit_changes`: runtime changes of limits.
 
 mod limit_changes;
 mod members;

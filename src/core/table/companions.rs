@@ -1,4 +1,4 @@
-//! Reads and writes companion rows (`limit/companion.rs`), and counts hits regardless of a limit.
+//! Reads and writes companion rows (`Companion`), and counts hits regardless of a limit.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};

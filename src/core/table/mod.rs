@@ -1,13 +1,15 @@
-//! The counters: one fixed-size, lock-free table of rows that request threads and the gossip thread share.
+//! The counter table: fixed-size and lock-free, shared by request threads and the gossip thread.
 //!
-//! Owns every count of this node. Promises that memory is bounded by the capacity, that a key has one row at most, and
-//! that nobody waits for a lock.
+//! It holds every count of this node. Memory is bounded by the capacity, a key has at most one row, and no thread waits
+//! for a lock. [`Counters`] is the interface. In reading order:
 //!
-//! [`Counters`] is what others talk to. Its parts, from the inside out: a row is one `slot`, which holds the admission
-//! rule; `slots` says where a row is looked for first, and `index` where else; rows of one (rule, window) form a `group`;
-//! `changed` lists those that replication has to look at, `resets` tells which clients were reset; `rows` finds, makes and
-//! evicts rows by all of these, and `evicted` keeps their counts. `policies` are what the rules say of windows, `rights` where those of bounded rows come
-//! from, `leases` what rows may spend in gossip mode.
+//! - `storage`: the memory layout, and the atomic admission rule of one row.
+//! - `rows`: lookup, creation and eviction.
+//! - `view`, `capacity_loss`: read-only views, and the events in which a full table costs accuracy.
+//! - `schedule`, `policies`: the limit and mode of each window.
+//! - `sliding`: the weight of the previous window.
+//! - `companions`, `resets`, `hold_generations`, `register`: rows for refunds, resets, holds, bans and bucket levels.
+//! - `lease_state`, `tokens`: the amount that a row may spend in gossip mode and in bounded mode.
 
 pub(crate) mod capacity_loss;
 mod companions;
@@ -50,6 +52,7 @@ pub(super) use self::rows::{Backoff, Located, Refusal};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 pub use capacity_loss::{CapacityLoss, CapacityLosses};
 pub(crate) use lease_state::LeasedRow;
+pub use schedule::Policy;
 pub(super) use storage::group::{Claim, Group};
 pub(super) use storage::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
 pub use tokens::Short;
@@ -695,7 +698,7 @@ impl Counters {
         &self.client_store
     }
 
-    // Resets: see `limit/resets.rs` for what they are.
+    // Resets: see `decide/resets.rs` for what they are.
 
     /// How often the client of `key` is known to have been reset in `window` of `rule`.
     #[must_use]

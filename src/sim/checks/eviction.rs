@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use super::oracle::Oracle;
 use crate::cluster::node::Node;
-use weir_core::decide::{RowKey, RuleId, SyncMode, Window};
 use weir_core::gossip::Kept;
 use weir_core::gossip::codec::{Body, Version, decode};
-use weir_core::limit::RowRef;
 use weir_core::replica::ReplicaId;
+use weir_core::table::RowRef;
+use weir_core::{RowKey, RuleId, SyncMode, Window};
 
 /// Rows that can inherit from each other.
 type GroupKey = (RuleId, Window);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use weir_core::decide::RowKey;
+use weir_core::RowKey;
 use weir_core::replica::ReplicaId;
 
 /// An invariant that did not hold.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::node::Node;
-use weir_core::decide::RowKey;
+use weir_core::RowKey;
 use weir_core::replica::ReplicaId;
 
 /// Admissions followed at once. Looking for each after every datagram costs time in proportion.

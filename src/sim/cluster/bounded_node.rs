@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_core::bounded::{Escrow, EstateRecord, RosterConfig, RosterRecord, ShareTable};
-use weir_core::decide::{Limiter, Now, SyncMode};
+use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
 use weir_core::membership::{Announcement, Attributes, MemberTable, ModeVersion, Presence, Sighting, View};
 use weir_core::replica::ReplicaId;
+use weir_core::{Now, SyncMode};
 
 /// Membership's knowledge of one replica.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::flood::Flood;
-use weir_core::decide::SyncMode;
+use weir_core::SyncMode;
 
 /// One fault, at a time of the virtual clock.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use weir_core::decide::{KeyHash, RowKey, Rule, UnixMillis, Window};
 use weir_core::gossip::codec::{Body, COUNT_MAX, Delta, DeltaRow, Frame, Interval, VERSION_MAX, encode};
 use weir_core::replica::{Generation, ReplicaId};
+use weir_core::{KeyHash, RowKey, Rule, UnixMillis, Window};
 
 use rand::Rng;
 use rand::rngs::SmallRng;

@@ -7,10 +7,11 @@ use std::time::Duration;
 use super::bounded_node::Steward;
 use crate::world::turns::Cpu;
 use weir_core::bounded::RosterConfig;
-use weir_core::decide::{Limiter, Now, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::decide::Limiter;
 use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
+use weir_core::{Now, Rule, Significance, SyncMode, UnixMillis};
 
 /// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
 /// accident.

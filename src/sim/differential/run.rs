@@ -12,10 +12,10 @@ use crate::world::admission::{Exchange, Request};
 use crate::world::state::{World, WorldConfig};
 use crate::world::turns::{Cpu, DEAD_AFTER};
 use weir_core::clients::{ClientId, OverrideKind, family_id};
-use weir_core::decide;
-use weir_core::decide::{Algorithm, Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits};
+use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::LinkState;
-use weir_core::replication::{LeaseIncident, lease_incidents};
+use weir_core::lease::{LeaseIncident, lease_incidents};
+use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode, decide};
 
 /// The CPU time per byte of a datagram.
 const PER_BYTE: Duration = Duration::from_nanos(30);
@@ -112,12 +112,12 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
 }
 
 /// Returns the rules of `scenario`, with this `first` limit.
-fn rules(scenario: &Scenario, first: Limit) -> Vec<decide::Rule> {
+fn rules(scenario: &Scenario, first: Limit) -> Vec<super::scenario::Rule> {
     let rule = |(place, text): (usize, &Rule)| {
         let limits = limits(text, if place == 0 { first } else { text.limit });
         // IDs are hashes of names.
         let name = format!("r{}-{place}", scenario.seed);
-        let mut rule = decide::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
+        let mut rule = super::scenario::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
         if text.is_shared {
             rule.count_by = CountBy::All;
         }

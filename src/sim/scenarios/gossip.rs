@@ -11,8 +11,9 @@ use crate::cluster::flood::Flood;
 use crate::cluster::network::Link;
 use crate::world::admission::Request;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Charge, Hits, KeyHash, Rule, Significance, SyncMode, WaitLimits, WindowLimit};
+use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::ReplicationConfig;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, WindowLimit};
 
 /// What one seed stands for.
 #[derive(Clone, Debug)]

@@ -18,10 +18,11 @@ use crate::cluster::fault::{Fault, FaultReport};
 use crate::cluster::network::Link;
 use crate::cluster::node::Node;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Hits, KeyHash, Outcome, Period, RowKey, Rule, RuleId, SyncMode, Window};
+use weir_core::decide::Outcome;
 use weir_core::gossip::codec;
 use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval};
 use weir_core::replica::{Generation, ReplicaId};
+use weir_core::{Hits, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, Window};
 
 /// What one run came to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,8 @@ use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
 use crate::world::admission::Request;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Algorithm, Charge, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis, WaitLimits};
+use weir_core::decide::{Charge, Outcome, WaitLimits};
+use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use crate::cluster::fault::FaultReport;
 use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_bounded};
 use crate::world::admission::WaitReport;
 use crate::world::sabotage::Sabotage;
-use weir_core::decide::WindowLimit;
+use weir_core::WindowLimit;
 
 /// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> Result<BoundedReport, String> {

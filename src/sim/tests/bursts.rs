@@ -10,8 +10,9 @@ use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::admission::{Request, WaitReport};
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Algorithm, Charge, Hits, KeyHash, Rule, SyncMode, UnixMillis, WaitLimits};
+use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::LinkState;
+use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 const MS: Duration = Duration::from_millis(1);
 

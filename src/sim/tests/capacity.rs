@@ -8,10 +8,11 @@ use rand::{Rng, SeedableRng};
 use crate::cluster::fault::Fault;
 use crate::world::admission::Request;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, WaitLimits};
+use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
-use weir_core::limit::CapacityLoss;
 use weir_core::replica::{Generation, ReplicaId};
+use weir_core::table::CapacityLoss;
+use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

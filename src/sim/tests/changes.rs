@@ -11,7 +11,8 @@ use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::world::admission::Request;
 use weir_core::clients::{ClientId, OverrideKind, family_id};
-use weir_core::decide::{Charge, Hits, KeyHash, UnixMillis};
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, UnixMillis};
 
 /// No bucket gains a token during a test. The rates need registers of three lengths.
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];

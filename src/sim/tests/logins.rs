@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::pools::{Cluster, MS, SECOND, charge, rule};
 use crate::cluster::fault::Fault;
 use crate::world::admission::{Exchange, Request};
-use weir_core::decide::Rule;
+use weir_core::Rule;
 
 /// Returns a rule that counts failed logins.
 fn login(limit: &str) -> Rule {

@@ -10,10 +10,8 @@ use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::admission::Request;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{
-    Adjustment, Algorithm, Charge, CountBy, Decision, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis,
-    WaitLimits,
-};
+use weir_core::decide::{Adjustment, Charge, Decision, Outcome, WaitLimits};
+use weir_core::{Algorithm, CountBy, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use super::{env, seed_count};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Hits, KeyHash, Rule, SyncMode};
+use weir_core::{Hits, KeyHash, Rule, SyncMode};
 
 /// Versions of one log that a frame of an hourly rule tells of, about.
 const VERSIONS_A_FRAME: u64 = 50;

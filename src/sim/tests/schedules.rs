@@ -14,8 +14,9 @@ use crate::cluster::network::Link;
 use crate::scenarios::gossip::{Schedule, ScheduleReport, run_schedule};
 use crate::scenarios::resets::run_resets;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{Hits, KeyHash, Outcome, Rule, Significance, SyncMode};
+use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 /// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> ScheduleReport {

@@ -10,10 +10,9 @@ use super::{env, seed_count};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::state::{World, WorldConfig};
-use weir_core::decide::{
-    Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, Significance, SyncMode, UnixMillis,
-};
+use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
+use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 const CLIENT: KeyHash = KeyHash(1);
 

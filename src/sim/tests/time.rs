@@ -9,7 +9,8 @@ use crate::world::admission::Request;
 use crate::world::membership::BoundedWorld;
 use crate::world::state::{World, WorldConfig};
 use weir_core::bounded::RosterConfig;
-use weir_core::decide::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 const LIMIT: u64 = 20;
 

@@ -12,8 +12,9 @@ use super::state::{Event, World};
 use super::token_checks;
 use crate::checks::eviction::Touched;
 use crate::checks::oracle::Violation;
-use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, KeyHash, Outcome, RowKey, WaitLimits};
-use weir_core::limit::Permit;
+use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Outcome, WaitLimits};
+use weir_core::lease::Permit;
+use weir_core::{KeyHash, RowKey};
 
 /// One request.
 #[derive(Clone, Debug)]

@@ -7,10 +7,10 @@ use super::state::World;
 use crate::checks::eviction::{Released, check_kept};
 use crate::checks::oracle::Violation;
 use crate::cluster::flood;
-use weir_core::decide::RowKey;
+use weir_core::RowKey;
 use weir_core::gossip::Claim;
-use weir_core::limit::CapacityLoss;
 use weir_core::replica::ReplicaId;
+use weir_core::table::CapacityLoss;
 
 /// A replica that is gone is remembered for so long even if nothing is left of it: 60 s, and the time that
 /// its death takes to be noticed.

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use super::admission::Exchange;
 use super::state::{Event, World};
 use crate::checks::oracle::Violation;
-use weir_core::decide::{Charge, Decision, KeyHash, Outcome, Reservation};
-use weir_core::limit::Permit;
+use weir_core::KeyHash;
+use weir_core::decide::{Charge, Decision, Outcome, Reservation};
+use weir_core::lease::Permit;
 
 /// See the module.
 #[derive(Default)]

@@ -12,8 +12,8 @@ use rand::Rng;
 use super::sabotage::{Sabotage, forge};
 use super::state::{Event, World};
 use crate::cluster::bounded_node::{News, Stage};
+use weir_core::RowKey;
 use weir_core::bounded::RosterConfig;
-use weir_core::decide::RowKey;
 use weir_core::replica::ReplicaId;
 
 /// Nodes told in one round.

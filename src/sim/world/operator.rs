@@ -9,7 +9,7 @@ use rand::Rng;
 use super::state::{Event, World};
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::Fault;
-use weir_core::decide::SyncMode;
+use weir_core::SyncMode;
 
 /// A leaver waits so long for acknowledgements and its heir.
 const LEAVES_WITHIN: Duration = Duration::from_secs(3);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::state::World;
 use crate::cluster::bounded_node::Heard;
+use weir_core::UnixMillis;
 use weir_core::bounded::{EstateRecord, RosterRecord};
-use weir_core::decide::UnixMillis;
 use weir_core::gossip::codec::{Body, TransferKind, decode};
 
 /// A rule of bounded mode that a world breaks, to show that its judge would see it.

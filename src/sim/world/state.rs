@@ -19,11 +19,10 @@ use crate::cluster::flood;
 use crate::cluster::flood::Flood;
 use crate::cluster::network::{Link, Network};
 use crate::cluster::node::{Clock, EPOCH, Node, NodeConfig, address, index_of};
-use weir_core::decide::{
-    Charge, Decision, Hits, KeyHash, Outcome, RowKey, Rule, Significance, SyncMode, UnixMillis,
-};
+use weir_core::decide::{Charge, Decision, Outcome};
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::gossip::{Replication, ReplicationConfig};
+use weir_core::{Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 /// Lines of trace kept for a failure.
 const TRACE_MAX: usize = 4_000;

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 
 use super::state::World;
 use crate::checks::oracle::Violation;
-use weir_core::decide::{RowKey, UnixMillis};
 use weir_core::gossip::codec::{Body, decode};
+use weir_core::{RowKey, UnixMillis};
 
 /// One admission, or a part of it: hits of one row.
 #[derive(Clone, Copy, Debug)]

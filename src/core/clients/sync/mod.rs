@@ -1,4 +1,4 @@
-//! Replicates the records of single clients (`limit::clients`), and carries surveys (docs/internals/protocol.md).
+//! Replicates the records of single clients (`clients`), and carries surveys (docs/internals/protocol.md).
 //!
 //! Each node sends its whole change log, including what it has merged, to three followers on a ring of the live nodes. A batch is
 //! repeated until it is acknowledged. Receivers keep no state, and idle nodes send nothing.

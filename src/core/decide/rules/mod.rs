@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The rules that decisions read.
+//!
+//! - `active`: the rules in force, each at a stable position.
+//! - `compiled`: their precomputed IDs, limits and header names.
+//! - `amendment`: runtime changes on top of the configuration.
+//! - `networks`: sets of IP networks.
 
 pub(super) mod active;
 pub(crate) mod amendment;

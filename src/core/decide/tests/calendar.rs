@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 
 use super::tests::{charge, is_admitted, limiter, rule};
-use super::{Algorithm, HeaderNames, HeaderSettings, Limiter, SyncMode, UnixMillis, headers};
+use super::{HeaderNames, Limiter, headers};
+use weir_rules::{Algorithm, HeaderSettings, SyncMode, UnixMillis};
 
 fn at(text: &str) -> UnixMillis {
     let timestamp: Timestamp = text.parse().unwrap();

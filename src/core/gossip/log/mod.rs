@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Version logs, which order the row changes of each replica.
+//!
+//! - `version_log`, `entries`: one log, and its storage.
+//! - `progress`: the received ranges of one log.
+//! - `held`: the logs of all replicas, and their gaps.
 
 mod entries;
 pub(super) mod held;

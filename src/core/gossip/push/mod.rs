@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Decides when changed rows are pushed to peers.
+//!
+//! - `urgency`: the rule for one row.
+//! - `unsent`: the rows that wait for a push.
+//! - `load`: detects when immediate pushes cost too much.
 
 pub(super) mod load;
 pub(super) mod unsent;

@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The per-replica counts of each row (G-Counters). Only the gossip thread uses them.
+//!
+//! - `origin`: the replicas that counts come from.
+//! - `row`: the state of one row.
+//! - `store`, `arena`: all rows, and their packed storage.
 
 mod arena;
 pub(crate) mod origin;

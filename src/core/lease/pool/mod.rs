@@ -1,8 +1,13 @@
 //! Pools: the token buckets and concurrency limits of all keys on this node (docs/internals/adr/0043).
 //!
-//! In reading order: `balance` (bucket arithmetic), `state` (one key), `claim` (one request), `message` (the lease protocol,
-//! whose arbiter is in `replication/lease`). This file has the bounded table. Request threads and the gossip thread lock
-//! one of its shards for the update of a single key.
+//! This file has the bounded table. Request threads and the gossip thread lock one of its shards to update a single
+//! key. In reading order:
+//!
+//! - `state`: one key.
+//! - `claim`, `waiters`: one request, and the requests that wait.
+//! - `message`: the lease protocol, which `model` checks.
+//! - `holder`: this node's reports to arbiters.
+//! - `ledger`, `arbiter`: an arbiter's rules, and their connection to the transport.
 
 pub(super) mod arbiter;
 mod claim;

@@ -1,3 +1,5 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Concurrency slots and holds. Their lease protocol is in `lease::pool`.
+//!
+//! - `standby`: a copy of an arbiter's own slots on its successor.
 
 pub(super) mod standby;

@@ -1,4 +1,4 @@
-//! Whether a decision is bound by leases (`limit/lease.rs`), and how many nodes share them.
+//! Whether a decision is bound by leases (`lease/window/size.rs`), and how many nodes share them.
 
 /// The nodes that share a limit through leases.
 ///

@@ -1,7 +1,7 @@
 //! Leases: the part of a limit that a node may spend in gossip mode while counts are in transit.
 //!
 //! A lease is a ceiling on the node's own count of one row. Every node starts with an implicit lease, and the arbiter of
-//! the key raises or lowers it (`replication/lease`). This module holds the sizes that requests, lease holders and
+//! the key raises or lowers it (`lease/window/ledger.rs`). This module holds the sizes that requests, lease holders and
 //! arbiters must agree on. `room` is the limit, less the weight of the previous window if windows slide. Pure.
 
 use std::time::Duration;

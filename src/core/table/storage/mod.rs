@@ -1,4 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The memory layout of the counter table.
+//!
+//! - `slot`: one row, and its atomic admission rule.
+//! - `slab`, `slot_array`: the array of slots, and the first position of a lookup.
+//! - `index`: the positions of all other rows.
+//! - `group`: the state that the rows of one rule and window share.
+//! - `changed_list`: the rows that replication has yet to read.
+//! - `evicted_counts`: the counts of evicted rows.
 
 pub(super) mod changed_list;
 mod evicted_counts;

@@ -25,7 +25,7 @@
 //! nothing is promised, and what others spent before the row had rights; neither adds rights that could be given away.
 //!
 //! # Leases
-//! In gossip mode the `allowance` word holds the explicit lease instead (`limit/lease.rs`), marked so that bounded mode reads
+//! In gossip mode the `allowance` word holds the explicit lease instead (`lease/window/size.rs`), marked so that bounded mode reads
 //! it as no allowance. A lease can fall. Whoever lowers it reads `own` afterwards, which misses at most the one request per
 //! thread that is between its check and its compare-and-swap.
 

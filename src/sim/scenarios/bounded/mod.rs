@@ -16,7 +16,8 @@ use crate::cluster::network::Link;
 use crate::world::admission::{Request, WaitReport};
 use crate::world::state::{World, WorldConfig};
 use weir_core::bounded::Blocked;
-use weir_core::decide::{Charge, Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
 /// A switch of mode is announced so long ahead.
 const NOTICE: Duration = Duration::from_secs(5);

@@ -13,8 +13,8 @@ use crate::scenarios::gossip::simulated;
 use crate::world::membership::BoundedWorld;
 use crate::world::state::WorldConfig;
 use weir_core::bounded::RosterConfig;
-use weir_core::decide::{SyncMode, UnixMillis, WindowLimit};
 use weir_core::gossip::ReplicationConfig;
+use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
 impl BoundedSchedule {
     /// The schedule of `seed`.
