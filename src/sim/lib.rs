@@ -1,7 +1,14 @@
-//! The simulator: N real cores (limiter and replication) on a virtual network under a virtual clock.
+//! The simulator: runs the production limiter and replication of many nodes on a virtual network and clock.
 //!
-//! Deterministic: one seed decides every delay, loss, fault and request, so a run can be repeated to the
-//! event. Owns the virtual world; the code under test is the code that production runs.
+//! One seed determines every delay, loss, fault and request, so a run is repeatable. In reading order:
+//!
+//! - `cluster`: simulated nodes, their network, and faults.
+//! - `requests`: simulated requests.
+//! - `checks`: invariants, and independent counts to compare with.
+//! - `world`: [`World`], the event loop that connects these.
+//! - `scenarios`: generated runs.
+//! - `plan`, [`exact`]: predictions for a planned cluster, and an exact limiter as their reference.
+//! - `differential`, `tests`, `digest`: the tests, and a hash of their behavior.
 
 mod checks;
 mod cluster;
@@ -11,6 +18,7 @@ mod differential;
 mod digest;
 pub mod exact;
 mod plan;
+mod requests;
 mod scenarios;
 #[cfg(test)]
 mod tests;
@@ -21,10 +29,9 @@ pub use cluster::fault::{Fault, FaultReport};
 pub use cluster::flood::Flood;
 pub use cluster::network::{Link, Network, Traffic};
 pub use plan::{Convergence, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Waits};
+pub use requests::request::{Request, WaitReport};
 pub use scenarios::bounded::{Arrival, BoundedReport, BoundedSchedule, Spread, run_bounded};
 pub use scenarios::gossip::{Schedule, ScheduleReport, run_schedule};
 pub use scenarios::resets::{ResetReport, run_resets};
-pub use world::admission::{Request, WaitReport};
-pub use world::membership::BoundedWorld;
-pub use world::sabotage::Sabotage;
-pub use world::state::{World, WorldConfig};
+pub use world::config::{BoundedWorld, Sabotage, WorldConfig};
+pub use world::state::World;

@@ -25,7 +25,7 @@ pub(crate) mod transfer;
 mod will;
 
 pub use blocked::Blocked;
-pub use escrow::sightings::Sight;
+pub use escrow::Sight;
 pub use escrow::{
     AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, WillStatus,
     grace,

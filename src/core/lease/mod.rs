@@ -40,11 +40,9 @@ use weir_rules::{Now, RowKey};
 use window::account::Serials;
 use window::holder::{Holding, Trigger};
 use window::ledger::Ledger;
-use window::participants::Lead;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use peers::heartbeat::Pulse;
-pub(super) use peers::stall::GossipStatus;
 pub use pool::Permit;
 pub use window::participants::Lead;
 

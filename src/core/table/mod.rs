@@ -43,7 +43,7 @@ use crate::lease::peers::heartbeat::Pulse;
 use crate::lease::pool::Pools;
 use crate::lease::window::participants::Lead;
 use lease_state::LeaseTerms;
-use schedule::{Policy, Role, Schedule};
+use schedule::{Role, Schedule};
 use sliding::Usage;
 use tokens::{FirstShare, Rights};
 use weir_rules::{Companion, Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
@@ -51,10 +51,9 @@ use weir_rules::{Companion, Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, Unix
 pub(super) use self::rows::{Backoff, Located, Refusal};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 pub use capacity_loss::{CapacityLoss, CapacityLosses};
-pub(crate) use lease_state::LeasedRow;
 pub use schedule::Policy;
 pub(super) use storage::group::{Claim, Group};
-pub(super) use storage::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
+pub(super) use storage::slot::{Ask, Counts, LAST_HIT_MAX, Offer, Taking};
 pub use tokens::Short;
 
 /// The table of rows.
@@ -531,7 +530,7 @@ impl Counters {
         total.saturating_add(self.carried(&view.key, now))
     }
 
-    /// Hits of the window before that still count at `now` in the one of `key`: see `limit::sliding`.
+    /// Hits of the window before that still count at `now` in the one of `key`: see `sliding`.
     #[must_use]
     pub fn carried(&self, key: &RowKey, now: UnixMillis) -> u64 {
         self.carried_for(key, 1, now)

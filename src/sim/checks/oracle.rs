@@ -1,4 +1,4 @@
-//! The oracle: knows what was truly admitted, independently of the code it judges.
+//! The true admitted counts, recorded independently of the code under test.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

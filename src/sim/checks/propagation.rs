@@ -1,4 +1,4 @@
-//! How long news takes: from an admission until every live node has heard of it.
+//! Measures the time from an admission until every live node knows of it.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! One simulated node's part in bounded mode: what it has heard of the others by membership, its escrow, and the
-//! mode that it decides by. Does what the gossip thread does, without its channels.
+//! One node's state in bounded mode: its membership view, its escrow and its sync mode. Mirrors the gossip thread,
+//! without its channels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

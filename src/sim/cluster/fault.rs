@@ -1,4 +1,4 @@
-//! Faults: what may go wrong, and the proof that it did.
+//! The faults that can be injected, and a report of those that occurred.
 
 use std::time::Duration;
 

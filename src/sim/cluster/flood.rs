@@ -1,4 +1,4 @@
-//! A peer with a valid key that says more than it should.
+//! An authenticated peer that sends an excessive number of rows.
 
 use std::time::Duration;
 

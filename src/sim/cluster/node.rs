@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bounded_node::Steward;
-use crate::world::turns::Cpu;
+use super::cpu::Cpu;
 use weir_core::bounded::RosterConfig;
 use weir_core::decide::Limiter;
 use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use super::model::{Kind, Limit};
 use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
+use crate::cluster::cpu::{Cpu, DEAD_AFTER};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
-use crate::world::admission::{Exchange, Request};
-use crate::world::state::{World, WorldConfig};
-use crate::world::turns::{Cpu, DEAD_AFTER};
+use crate::requests::request::{Exchange, Request};
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::clients::{ClientId, OverrideKind, family_id};
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::LinkState;
 use weir_core::lease::{LeaseIncident, lease_incidents};
-use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode, decide};
+use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
 
 /// The CPU time per byte of a datagram.
 const PER_BYTE: Duration = Duration::from_nanos(30);
@@ -112,12 +113,12 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
 }
 
 /// Returns the rules of `scenario`, with this `first` limit.
-fn rules(scenario: &Scenario, first: Limit) -> Vec<super::scenario::Rule> {
+fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
     let rule = |(place, text): (usize, &Rule)| {
         let limits = limits(text, if place == 0 { first } else { text.limit });
         // IDs are hashes of names.
         let name = format!("r{}-{place}", scenario.seed);
-        let mut rule = super::scenario::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
+        let mut rule = weir_core::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
         if text.is_shared {
             rule.count_by = CountBy::All;
         }

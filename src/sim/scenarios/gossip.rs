@@ -1,4 +1,4 @@
-//! Random schedules: one seed makes a cluster, its traffic and its misfortunes, and judges the outcome.
+//! Generates a gossip-mode cluster, its traffic and its faults from a seed, and checks the run.
 
 use std::time::Duration;
 
@@ -9,8 +9,9 @@ use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
 use crate::cluster::flood::Flood;
 use crate::cluster::network::Link;
-use crate::world::admission::Request;
-use crate::world::state::{World, WorldConfig};
+use crate::requests::request::Request;
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, WindowLimit};

@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Runs that are generated from a seed, and checked.
+//!
+//! - `gossip`: traffic and faults in gossip mode.
+//! - `bounded`: the same in bounded mode.
+//! - `resets`: resets of clients' usage.
 
 pub(crate) mod bounded;
 pub(crate) mod gossip;

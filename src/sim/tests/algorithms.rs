@@ -11,8 +11,9 @@ use serde_json::json;
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
-use crate::world::admission::Request;
-use crate::world::state::{World, WorldConfig};
+use crate::requests::request::Request;
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::decide::{Charge, Outcome, WaitLimits};
 use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 

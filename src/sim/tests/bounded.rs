@@ -4,9 +4,9 @@
 
 use super::{env, seed_count};
 use crate::cluster::fault::FaultReport;
+use crate::requests::request::WaitReport;
 use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_bounded};
-use crate::world::admission::WaitReport;
-use crate::world::sabotage::Sabotage;
+use crate::world::config::Sabotage;
 use weir_core::WindowLimit;
 
 /// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.

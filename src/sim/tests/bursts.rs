@@ -8,8 +8,9 @@ use rand::{Rng, SeedableRng};
 
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
-use crate::world::admission::{Request, WaitReport};
-use crate::world::state::{World, WorldConfig};
+use crate::requests::request::{Request, WaitReport};
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::LinkState;
 use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};

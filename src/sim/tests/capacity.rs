@@ -6,8 +6,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use crate::cluster::fault::Fault;
-use crate::world::admission::Request;
-use crate::world::state::{World, WorldConfig};
+use crate::requests::request::Request;
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
 use weir_core::replica::{Generation, ReplicaId};

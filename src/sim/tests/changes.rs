@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use super::pools::{Cluster, MS, SECOND, rule};
 use super::seed_count;
 use crate::cluster::fault::Fault;
-use crate::world::admission::Request;
+use crate::requests::request::Request;
 use weir_core::clients::{ClientId, OverrideKind, family_id};
 use weir_core::decide::Charge;
 use weir_core::{Hits, KeyHash, UnixMillis};

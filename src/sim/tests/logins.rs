@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::pools::{Cluster, MS, SECOND, charge, rule};
 use crate::cluster::fault::Fault;
-use crate::world::admission::{Exchange, Request};
+use crate::requests::request::{Exchange, Request};
 use weir_core::Rule;
 
 /// Returns a rule that counts failed logins.

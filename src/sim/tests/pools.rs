@@ -8,8 +8,9 @@ use rand::{Rng, SeedableRng};
 use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
-use crate::world::admission::Request;
-use crate::world::state::{World, WorldConfig};
+use crate::requests::request::Request;
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::decide::{Adjustment, Charge, Decision, Outcome, WaitLimits};
 use weir_core::{Algorithm, CountBy, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 

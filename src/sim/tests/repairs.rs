@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::{env, seed_count};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
-use crate::world::state::{World, WorldConfig};
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 use weir_core::{Hits, KeyHash, Rule, SyncMode};
 
 /// Versions of one log that a frame of an hourly rule tells of, about.

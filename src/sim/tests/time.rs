@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::seed_count;
 use crate::cluster::fault::Fault;
+use crate::requests::request::Request;
 use crate::scenarios::gossip::{Schedule, run_schedule};
-use crate::world::admission::Request;
-use crate::world::membership::BoundedWorld;
-use crate::world::state::{World, WorldConfig};
+use crate::world::config::{BoundedWorld, WorldConfig};
+use crate::world::state::World;
 use weir_core::bounded::RosterConfig;
 use weir_core::decide::Charge;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};

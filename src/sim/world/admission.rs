@@ -1,169 +1,20 @@
 //! Drives the admission state machine in virtual time, as the proxy does in real time.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::exchanges::Slots;
-use super::state::{Event, World};
-use super::token_checks;
+use super::event::Event;
+use super::state::World;
 use crate::checks::eviction::Touched;
 use crate::checks::oracle::Violation;
+use crate::requests::request::{Exchange, Request, WaitReport};
+use crate::requests::waiting::{Bell, Waiter, lock};
+use weir_core::RowKey;
 use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Outcome, WaitLimits};
 use weir_core::lease::Permit;
-use weir_core::{KeyHash, RowKey};
-
-/// One request.
-#[derive(Clone, Debug)]
-pub struct Request {
-    /// What it is charged, each to another rule.
-    pub charges: SmallVec<[Charge; 2]>,
-    /// How long it waits for tokens at most. [`World::set_confirmation_patience`] bounds its wait for a lease.
-    pub wait: Duration,
-    /// Its client goes away after so long, unless it was answered.
-    pub stays: Duration,
-}
-
-/// What became of requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WaitReport {
-    /// Admitted at once.
-    pub at_once: u64,
-    /// Admitted after waiting.
-    pub served: u64,
-    /// Denied at once.
-    pub denied: u64,
-    /// Denied after waiting until nobody had any rights.
-    pub exhausted: u64,
-    /// Denied at their deadline, or decided then without a lease.
-    pub timed_out: u64,
-    /// Denied because too many waited.
-    pub turned_away: u64,
-    /// Gone while they waited.
-    pub gone: u64,
-    /// How long those that were served waited.
-    pub waits: Vec<Duration>,
-    /// How long those that were denied after all waited.
-    pub in_vain: Vec<Duration>,
-}
-
-impl std::ops::AddAssign for WaitReport {
-    fn add_assign(&mut self, other: Self) {
-        self.at_once += other.at_once;
-        self.served += other.served;
-        self.denied += other.denied;
-        self.exhausted += other.exhausted;
-        self.timed_out += other.timed_out;
-        self.turned_away += other.turned_away;
-        self.gone += other.gone;
-        self.waits.extend(other.waits);
-        self.in_vain.extend(other.in_vain);
-    }
-}
-
-impl Request {
-    /// A request with one charge, whose client waits for the answer.
-    pub(crate) fn of(charge: Charge, wait: Duration) -> Self {
-        Self {
-            charges: [charge].as_slice().into(),
-            wait,
-            stays: Duration::MAX,
-        }
-    }
-}
-
-impl WaitReport {
-    /// Of the waits of those that were served, the one that so many of a hundred do not exceed.
-    #[must_use]
-    pub fn percentile(&self, percent: usize) -> Option<Duration> {
-        let mut waits = self.waits.clone();
-        waits.sort_unstable();
-        let rank = (waits.len() * percent).div_ceil(100).max(1);
-        waits.get(rank - 1).copied()
-    }
-}
-
-/// What happens to a request once it is admitted.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Exchange {
-    /// Identifies it in [`Waits::answers`].
-    pub(crate) id: Option<usize>,
-    /// How long it keeps its concurrency slots and its holds.
-    pub(crate) lasts: Duration,
-    /// The cost that its response implies, for the rules that count responses.
-    pub(crate) cost: u64,
-}
-
-/// A request that waits.
-struct Waiter {
-    node: usize,
-    request: Request,
-    since: Duration,
-    exchange: Exchange,
-    admission: Admission,
-    /// The deadline for which an event is scheduled.
-    timer: Option<Duration>,
-}
-
-/// Those who wait, and whom to look at.
-#[derive(Default)]
-pub(crate) struct Waits {
-    waiters: BTreeMap<u64, Waiter>,
-    rung: Arc<Mutex<VecDeque<u64>>>,
-    serial: u64,
-    pub(crate) report: WaitReport,
-    /// Follow admissions near the limit until every node knows of them.
-    pub(crate) measures_convergence: bool,
-    /// Every final decision with its time and node, if they are kept.
-    pub(crate) log: Option<Vec<(Duration, usize, Decision)>>,
-    /// The admitted requests of each client, if they are kept.
-    pub(crate) admitted: Option<BTreeMap<KeyHash, u64>>,
-    /// The decisions of the exchanges that have an ID, with their times.
-    pub(crate) answers: Vec<(usize, Duration, Decision)>,
-    pub(crate) slots: Slots,
-}
-
-/// Says which request was woken.
-struct Bell {
-    waiter: u64,
-    rung: Arc<Mutex<VecDeque<u64>>>,
-}
-
-impl Wake for Bell {
-    fn wake(self: Arc<Self>) {
-        lock(&self.rung).push_back(self.waiter);
-    }
-}
-
-fn lock(rung: &Mutex<VecDeque<u64>>) -> MutexGuard<'_, VecDeque<u64>> {
-    rung.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Waits {
-    /// Adds a request that waits, and returns its id.
-    fn insert(&mut self, waiter: Waiter) -> u64 {
-        self.serial += 1;
-        self.waiters.insert(self.serial, waiter);
-        self.serial
-    }
-
-    /// Returns whether requests wait at `node`, or have its slots or holds.
-    #[cfg(test)]
-    pub(crate) fn has_requests(&self, node: usize) -> bool {
-        self.waiters.values().any(|waiter| waiter.node == node) || self.slots.has_requests(node)
-    }
-
-    /// Drops all who wait at `node`.
-    pub(crate) fn abandon(&mut self, node: usize) {
-        let before = self.waiters.len();
-        self.waiters.retain(|_, waiter| waiter.node != node);
-        self.slots.abandon(node);
-        self.report.gone += (before - self.waiters.len()) as u64;
-    }
-}
 
 impl World {
     /// A client asks `node` now; whether it waits, and what becomes of it, is in [`World::waits`].
@@ -421,7 +272,7 @@ impl World {
         let counters = at.limiter.counters();
         let view = counters.find(&row).and_then(|found| counters.view(found));
         self.oracle.count(row, &at.replica, hits);
-        let admission = token_checks::Admission {
+        let admission = crate::checks::bounded_limit::Admission {
             row,
             limit,
             hits,

@@ -1,4 +1,4 @@
-//! What must hold once the network is whole: agreement, claims that are true, and memory in proportion.
+//! Checks a healed cluster: nodes agree, their claims are true, and their memory is bounded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,45 +1,12 @@
-//! The exchanges that have concurrency slots or holds, as the upstream would count them.
+//! Starts and ends the exchanges of admitted requests.
 
-use std::collections::BTreeMap;
-
-use super::admission::Exchange;
-use super::state::{Event, World};
+use super::event::Event;
+use super::state::World;
 use crate::checks::oracle::Violation;
-use weir_core::KeyHash;
-use weir_core::decide::{Charge, Decision, Outcome, Reservation};
+use crate::requests::request::Exchange;
+use crate::requests::slots::Held;
+use weir_core::decide::{Charge, Decision, Outcome};
 use weir_core::lease::Permit;
-
-/// See the module.
-#[derive(Default)]
-pub(crate) struct Slots {
-    held: BTreeMap<u64, Held>,
-    in_flight: BTreeMap<KeyHash, usize>,
-    serial: u64,
-    /// The most exchanges of one client that were in flight at once.
-    pub(crate) peak: usize,
-}
-
-struct Held {
-    node: usize,
-    client: KeyHash,
-    permit: Permit,
-    reservation: Option<Reservation>,
-    cost: u64,
-}
-
-impl Slots {
-    #[cfg(test)]
-    pub(crate) fn has_requests(&self, node: usize) -> bool {
-        self.held.values().any(|held| held.node == node)
-    }
-
-    /// Ends the exchanges of a node that has stopped.
-    pub(crate) fn abandon(&mut self, node: usize) {
-        for (_, held) in self.held.extract_if(.., |_, held| held.node == node) {
-            self.in_flight.entry(held.client).and_modify(|count| *count -= 1);
-        }
-    }
-}
 
 impl World {
     /// Records the final decision of a request, and keeps its slots and holds for as long as its exchange lasts.

@@ -3,65 +3,20 @@
 //!
 //! Unlike chitchat, a telling needs no answer, so that it also passes a one-way partition.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rand::Rng;
 
-use super::sabotage::{Sabotage, forge};
-use super::state::{Event, World};
+use super::event::Event;
+use super::sabotage::forge;
+use super::state::World;
 use crate::cluster::bounded_node::{News, Stage};
-use weir_core::RowKey;
-use weir_core::bounded::RosterConfig;
-use weir_core::replica::ReplicaId;
 
 /// Nodes told in one round.
 const ROUND_FANOUT: usize = 2;
 /// A node goes so long after its last word.
 const LINGER: Duration = Duration::from_millis(100);
-
-/// What bounded mode adds to a world.
-#[derive(Clone, Debug)]
-pub struct BoundedWorld {
-    /// What the operator decided.
-    pub roster: RosterConfig,
-    /// Longest delay of what membership tells.
-    pub news_delay: Duration,
-    /// Time between two rounds of membership.
-    pub round: Duration,
-    /// How long the last words of the dead stay known.
-    pub retention: Duration,
-    /// A rule of the mode that is broken on purpose.
-    pub sabotage: Option<Sabotage>,
-}
-
-impl Default for BoundedWorld {
-    fn default() -> Self {
-        Self {
-            roster: RosterConfig {
-                skew: Duration::from_secs(1),
-                min_roster: 2,
-                strict_start: false,
-                retire_on_restart: true,
-                forget_after: None,
-                listen: Duration::ZERO,
-            },
-            news_delay: Duration::from_millis(20),
-            round: Duration::from_millis(100),
-            retention: Duration::from_secs(3_600),
-            sabotage: None,
-        }
-    }
-}
-
-/// Letters on their way, and what sabotage has to know.
-#[derive(Debug, Default)]
-pub(crate) struct Post {
-    letters: BTreeMap<u64, Arc<News>>,
-    serial: u64,
-    pub(crate) granted: BTreeMap<(ReplicaId, RowKey, usize), u64>,
-}
 
 /// Membership.
 impl World {

@@ -1,12 +1,23 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The discrete-event simulation of a cluster.
+//!
+//! - `config`, `event`, `state`: the settings, the events, and `World` itself.
+//! - `event_loop`, `turns`: process events, also under the CPU model.
+//! - `admission`, `exchanges`: requests before and after their admission.
+//! - `faults`: fault injection.
+//! - `membership`, `operator`, `sabotage`: membership gossip, operator actions and deliberate defects in bounded mode.
+//! - `convergence`, `repair_checks`, `token_checks`: checks across nodes.
 
 pub(crate) mod admission;
+pub(crate) mod config;
 mod convergence;
+mod event;
+mod event_loop;
 mod exchanges;
+mod faults;
 pub(crate) mod membership;
 mod operator;
 mod repair_checks;
 pub(crate) mod sabotage;
 pub(crate) mod state;
-mod token_checks;
+pub(crate) mod token_checks;
 pub(crate) mod turns;

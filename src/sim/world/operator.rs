@@ -1,12 +1,12 @@
-//! What befalls nodes of bounded mode by an operator's hand: switches of mode, orderly leaves, and giving up those
-//! that have stopped.
+//! Operator actions in bounded mode: mode switches, graceful leaves, and the removal of stopped nodes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
 
-use super::state::{Event, World};
+use super::event::Event;
+use super::state::World;
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::Fault;
 use weir_core::SyncMode;

@@ -1,4 +1,4 @@
-//! Repairs end: once the network is whole and everybody knows everything, nobody sends anybody what it lacks.
+//! Checks that repair traffic ends once all nodes have converged.
 
 use std::time::Duration;
 

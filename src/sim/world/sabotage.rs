@@ -2,24 +2,12 @@
 
 use std::sync::Arc;
 
+use super::config::Sabotage;
 use super::state::World;
 use crate::cluster::bounded_node::Heard;
 use weir_core::UnixMillis;
 use weir_core::bounded::{EstateRecord, RosterRecord};
 use weir_core::gossip::codec::{Body, TransferKind, decode};
-
-/// A rule of bounded mode that a world breaks, to show that its judge would see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sabotage {
-    /// A giver spends what it granted.
-    Undeducted,
-    /// Members take shares of windows that began before they were counted.
-    Undated,
-    /// Who leaves has left before the windows in progress.
-    Undeparted,
-    /// Heirs own before they hold the leaver's rows.
-    Incomplete,
-}
 
 impl World {
     pub(crate) fn sabotage(&self) -> Option<Sabotage> {

@@ -1,105 +1,15 @@
-//! The CPU model: with it, a node's gossip thread needs time for each datagram, and can fall behind.
-//!
-//! A turn has the same order as `Driver::turn` in `src/cluster`. A stall or a throttle also stops the node's requests.
+//! Runs the turns of a gossip thread under the CPU model, in the same order as `Driver::turn` in `src/cluster`.
 
-use std::collections::VecDeque;
-use std::ops::Range;
 use std::time::Duration;
 
-use super::state::{Event, World, describe};
+use super::event::Event;
+use super::state::World;
+use crate::checks::trace::describe;
+use crate::cluster::cpu::DATAGRAM_OVERHEAD;
 
-/// The default period of a cgroup's CPU quota.
-pub(crate) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
-/// Twice the default of `net.core.rmem_max` on Linux.
-const SOCKET_BYTES: usize = 416 << 10;
-/// A socket holds no more than this much work. A scenario with few, expensive datagrams then has the delays of a real crowd.
-const SOCKET_TIME: Duration = Duration::from_millis(130);
 const DATAGRAMS_PER_TURN_MAX: usize = 64;
 /// The CPU time of a full turn on a real node.
 const TURN_TIME_MAX: Duration = Duration::from_millis(2);
-/// Each datagram that is received or sent costs as much as this many more bytes.
-const DATAGRAM_OVERHEAD: usize = 100;
-/// Membership declares a node dead after this much silence.
-pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(3);
-
-/// The gossip thread and the CPU quota of one node.
-#[derive(Debug, Default)]
-pub(crate) struct Cpu {
-    pub(crate) per_byte: Duration,
-    /// The same for datagrams that arrive or leave during the `throttle`.
-    pub(crate) per_byte_in_throttle: Duration,
-    /// The process does not run at all.
-    pub(crate) stall: Range<Duration>,
-    /// The first turn after the stall finds the socket empty, as when the runtime has not polled it yet.
-    pub(crate) runs_timers_first: bool,
-    /// The process runs only for `quota` in each period.
-    pub(crate) throttle: Range<Duration>,
-    pub(crate) quota: Duration,
-    /// Each datagram with its time of arrival.
-    socket: VecDeque<(Vec<u8>, Duration)>,
-    socket_bytes: usize,
-    /// A request has woken the thread.
-    pub(crate) is_woken: bool,
-    busy_until: Duration,
-    turn_at: Option<Duration>,
-}
-
-impl Cpu {
-    /// Returns the first time from `at` on at which the process runs.
-    pub(crate) fn runs_at(&self, at: Duration) -> Duration {
-        let at = if self.stall.contains(&at) {
-            self.stall.end
-        } else {
-            at
-        };
-        match self.phase(at) {
-            Some(phase) if phase >= self.quota => (at + QUOTA_PERIOD - phase).min(self.throttle.end),
-            _ => at,
-        }
-    }
-
-    /// Returns whether membership has declared the node dead at `at`.
-    pub(crate) fn seems_dead(&self, at: Duration) -> bool {
-        (self.stall.start + DEAD_AFTER..self.stall.end).contains(&at)
-    }
-
-    /// Puts a datagram into the socket. Returns false if that is full.
-    pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room = self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_TIME;
-        if has_room {
-            self.socket_bytes += frame.len() + DATAGRAM_OVERHEAD;
-            self.socket.push_back((frame, now));
-        }
-        has_room
-    }
-
-    /// Returns the time since the start of the quota period, while the process is throttled.
-    fn phase(&self, at: Duration) -> Option<Duration> {
-        let since = self.throttle.contains(&at).then(|| at - self.throttle.start)?;
-        Some(Duration::from_nanos_u128(
-            since.as_nanos() % QUOTA_PERIOD.as_nanos(),
-        ))
-    }
-
-    /// Returns when work of `cost` ends if it starts `at`.
-    fn finishes(&self, mut at: Duration, mut cost: Duration) -> Duration {
-        while !cost.is_zero() {
-            at = self.runs_at(at);
-            let slice = self.phase(at).map_or(cost, |phase| cost.min(self.quota - phase));
-            (at, cost) = (at + slice, cost - slice);
-        }
-        at
-    }
-
-    fn cost(&self, datagrams: usize, bytes: usize, at: Duration) -> Duration {
-        let per_byte = if self.throttle.contains(&at) {
-            self.per_byte_in_throttle
-        } else {
-            self.per_byte
-        };
-        per_byte * u32::try_from(bytes + datagrams * DATAGRAM_OVERHEAD).unwrap_or(u32::MAX)
-    }
-}
 
 impl World {
     /// Returns when `node` runs again, if it is stalled or throttled now.

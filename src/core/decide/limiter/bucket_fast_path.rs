@@ -5,7 +5,7 @@ use crate::decide::decision::{Charge, Decision, Due};
 use weir_rules::UnixMillis;
 
 impl Limiter {
-    /// Admits `charge` as an [`Admission`](crate::decide::admission::Admission) would, if its only quota is a bucket and it needs no wait.
+    /// Admits `charge` as an [`Admission`](crate::decide::Admission) would, if its only quota is a bucket and it needs no wait.
     /// Otherwise counts nothing, and leaves the request to [`Limiter::check_with`].
     #[doc(hidden)]
     #[must_use]

@@ -13,9 +13,10 @@ use std::time::Duration;
 use http::HeaderMap;
 use proptest::prelude::*;
 use smallvec::SmallVec;
-use weir_rules::Significance;
+use weir_rules::{CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 use super::*;
+use crate::table::RowRef;
 
 pub(crate) const NOW: UnixMillis = UnixMillis(1_700_000_012_345);
 pub(crate) const ALICE: KeyHash = KeyHash(0x1234_5678_9abc_def0_0fed_cba9_8765_4321);

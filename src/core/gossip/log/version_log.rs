@@ -11,8 +11,8 @@ pub(crate) struct OriginIndex(pub(crate) u16);
 /// One place of a log: which row stands there, and whose count of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogEntry {
-    version: Version,
-    rest: Rest,
+    pub(super) version: Version,
+    pub(super) rest: Rest,
 }
 
 /// An entry but for its version: a node holds one for every row of every replica.
@@ -53,7 +53,7 @@ impl LogEntry {
         self.rest.slot == row.slot && self.rest.tenancy == tenancy(row)
     }
 
-    fn place(self) -> (Version, u32, OriginIndex) {
+    pub(super) fn place(self) -> (Version, u32, OriginIndex) {
         (self.version, self.rest.slot, self.rest.subject)
     }
 }

@@ -34,9 +34,9 @@ use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
 pub use self::claim::Permit;
 pub(crate) use self::claim::{Claim, PoolRef, Reading, SAVED_FROM, Wait};
-pub(crate) use self::message::{IDLE_MILLIS_MAX, PoolGrant, PoolRecall, PoolReport, Refunds};
-pub(crate) use self::state::{ANSWER_LASTS, Pool, Progress, Queue, Sharing};
-pub(crate) use super::bucket::balance::{Balance, Shape};
+pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(crate) use self::state::{Pool, Progress, Queue, Sharing};
+pub(crate) use super::bucket::balance::Shape;
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

@@ -1,4 +1,4 @@
-//! What a seed makes of a schedule: the cluster, its clocks, its traffic and its misfortunes.
+//! Generates the cluster, clocks, traffic and faults of a bounded-mode run from a seed.
 
 use std::time::Duration;
 
@@ -10,8 +10,7 @@ use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
 use crate::scenarios::gossip::simulated;
-use crate::world::membership::BoundedWorld;
-use crate::world::state::WorldConfig;
+use crate::world::config::{BoundedWorld, WorldConfig};
 use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};

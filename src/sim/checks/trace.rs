@@ -1,0 +1,37 @@
+//! Describes frames for the trace of a failed run.
+
+fn describe_delta(delta: &weir_core::gossip::codec::Delta) -> String {
+    let interval = delta.interval;
+    let rows: Vec<_> = delta
+        .rows
+        .iter()
+        .map(|row| (row.version, row.key.key.0 & 0xffff, row.count))
+        .collect();
+    format!(
+        "delta {} ({},{}] complete at {} {rows:x?}",
+        delta.log, interval.after, interval.to, delta.complete_at
+    )
+}
+
+pub(crate) fn describe(frame: &[u8]) -> String {
+    use weir_core::gossip::codec::{Body, decode};
+    if weir_core::gossip::codec::has_leases(frame) {
+        return weir_core::gossip::codec::describe_leases(frame);
+    }
+    match decode(frame).map(|frame| frame.body) {
+        Ok(Body::Deltas(deltas)) => {
+            let deltas: Vec<_> = deltas.iter().map(describe_delta).collect();
+            deltas.join("; ")
+        }
+        Ok(Body::Digest(digest)) => {
+            let held: Vec<_> = digest
+                .entries
+                .iter()
+                .map(|e| format!("{} {} {:?}", e.log, e.confirmed, e.received))
+                .collect();
+            format!("digest {held:?}")
+        }
+        Ok(Body::Transfers(transfers)) => format!("transfers {transfers:?}"),
+        Err(error) => error.to_string(),
+    }
+}
