@@ -75,7 +75,7 @@ MUTATIONS = [
     Mutation(
         "unreported-nodes-hold-nothing",
         "lease/window/ledger.rs",
-        "lease::upper_bound(count, self.room, cluster.nodes)",
+        "size::upper_bound(count, self.room, cluster.nodes)",
         "if ON { 0 } else { $ }",
         NO_FAULT,
     ),
