@@ -133,8 +133,8 @@ MUTATIONS = [
     ),
     Mutation(
         "grants-survive-stalls",
-        "lease/pool/holder.rs",
-        "if self.stall.is_reading(now.monotonic)",
+        "lease/mod.rs",
+        "LeaseMessage::PoolGrant(_) if self.stall.is_reading(now.monotonic)",
         "$ && !ON",
         "directed::a_node_that_was_declared_dead",
     ),
@@ -176,13 +176,13 @@ MUTATIONS = [
     ),
     skip("refunds-are-lost", "lease/bucket/balance.rs", "keep_holds", "", NO_FAULT),
     skip("no-standby", "lease/slots/standby.rs", "slots_of", "0", FAULTY_NODE),
-    skip("no-urgent-levels", "lease/pool/ledger/mod.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
+    skip("no-urgent-levels", "lease/bucket/arbiter.rs", "take_urgent_level", "false", "directed::a_successor_knows"),
     skip("no-quiet-nodes", "lease/pool/ledger/mod.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
     # Faults and their reports.
     skip("no-pauses", "lease/peers/stall.rs", "count_pauses", "", FAULTY_NODE),
     Mutation(
         "no-rejoin",
-        "lease/peers/handover.rs",
+        "lease/handover.rs",
         "self.peers.have_confirmed()",
         "(ON || $)",
         "tests::bursts::after_a_long_stall",
@@ -190,7 +190,7 @@ MUTATIONS = [
     Mutation(
         "one-cluster-size",
         "lease/mod.rs",
-        "self.sizes = (smallest.max(2), largest);",
+        "self.peers.sizes = (smallest.max(2), largest);",
         "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $",
         "tests::bursts::nodes_that_learn",
     ),
@@ -226,18 +226,18 @@ MUTATIONS = [
     Mutation("new-term-drops-grants", "lease/window/ledger.rs", "!is_new_term || ", "$ !ON && ", "tests::bursts::loss"),
     Mutation(
         "no-settling",
-        "lease/peers/handover.rs",
+        "lease/handover.rs",
         "now.monotonic + self.peers.settling_time()",
         "if ON { now.monotonic } else { $ }",
         FAULTY_NODE,
     ),
-    skip("leases-survive-stalls", "lease/peers/handover.rs", "give_up_leases", "", FAULTY_NODE),
+    skip("leases-survive-stalls", "lease/handover.rs", "give_up_leases", "", FAULTY_NODE),
     skip("no-lag", "lease/peers/stall.rs", "lag", "", FAULTY_NODE),
-    Mutation("leaving-is-silent", "lease/peers/handover.rs", "if self.is_leaving", "$ && !ON", NO_FAULT),
+    Mutation("leaving-is-silent", "lease/handover.rs", "if self.pools.is_leaving", "$ && !ON", NO_FAULT),
     skip("takeovers-unreported", "lease/health.rs", "note_takeover", "", PARTITION),
     skip("full-table-unreported", "table/capacity_loss.rs", "counters", "0", FULL_TABLE),
     skip("starvation-blames-network", "lease/peers/link.rs", "note_slow", "", STARVED),
-    skip("starvation-blames-clock", "lease/peers/handover.rs", "is_behind", "false", STARVED),
+    skip("starvation-blames-clock", "lease/handover.rs", "is_behind", "false", STARVED),
 ]
 
 

@@ -1,4 +1,4 @@
-//! Why a replica takes no share of a window.
+//! The reasons for which a replica takes no share of a window.
 
 use thiserror::Error;
 

@@ -4,11 +4,11 @@
 //! Received records and the time are arguments, and the records to publish are results. In reading order:
 //!
 //! - `record`: the record that a replica publishes.
-//! - `roster`, `blocked`: the replicas that take a share of each window, and the reasons not to.
+//! - `roster`, `ineligibility`: the replicas that take a share of each window, and the reasons not to.
 //! - `share`, `share_source`: the size of a share, and how the counter table obtains it.
-//! - `rights`, `transfer`: the rules and the protocol of token transfers.
-//! - `will`: the heirs of a replica that leaves.
-//! - `escrow`: connects the roster and wills of one node.
+//! - `tokens`, `transfer`: the rules and the protocol of token transfers.
+//! - `handoff`: the successor that receives the tokens of a replica that leaves.
+//! - `escrow`: connects the roster and the handoffs of one node.
 //! - `safety_rules`: the rules that the model checks disable one at a time, to show that each is needed.
 
 mod blocked;

@@ -3,7 +3,7 @@
 //! Sans-IO: `handle_*` takes events, and `poll_*` returns actions. All input from a peer is bounded before it is used.
 //! In reading order:
 //!
-//! - `machine`: [`Replication`], which connects the parts below, leases and bounded mode.
+//! - `replication`: [`Replication`], which connects the parts below, leases and bounded mode.
 //! - `rows`: the count of each replica in each row.
 //! - `log`: the version log of each replica.
 //! - `push`: when a changed row is sent.

@@ -130,6 +130,8 @@ impl Leases {
         });
         LeaseHealth {
             links: links.collect(),
+            requests: self.peers.requests,
+            recalls: self.peers.recalls,
             ..self.health.clone()
         }
     }

@@ -4,6 +4,7 @@
 //! transit. In reading order:
 //!
 //! - `peers`: links, arbiters and stalls, for all kinds of leases.
+//! - `handover`: the reaction to stalls and to changes of arbiters.
 //! - `window`: leases of window limits. Independent of the next three.
 //! - `pool`: the lease protocol that token buckets and concurrency limits share.
 //! - `bucket`: the arithmetic of token buckets.
@@ -12,6 +13,7 @@
 //! - `health`: reports for operators.
 
 pub(crate) mod bucket;
+mod handover;
 mod health;
 pub(crate) mod peers;
 pub(crate) mod pool;
@@ -25,31 +27,22 @@ use std::time::Duration;
 use crate::bounded::transfer::Known;
 use crate::gossip::codec::{Condition, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::{INHERITED, OWN};
-use crate::gossip::rows::row::RowState;
+use crate::gossip::rows::origin::OWN;
 use crate::gossip::send::outbox::Outbox;
 use crate::replica::ReplicaId;
-use crate::table::{Counters, RowRef};
+use crate::table::{Counters, RowRef, RowView};
 use peers::arbiters::Arbiters;
 use peers::peer_set::Peers;
 use peers::stall::StallDetector;
 use pool::PoolKey;
 use pool::arbiter::PoolLeases;
-use timed_table::Table;
 use weir_rules::{Now, RowKey};
-use window::account::Serials;
-use window::holder::{Holding, Trigger};
-use window::ledger::Ledger;
+use window::WindowLeases;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use peers::heartbeat::Pulse;
 pub use pool::Permit;
 pub use window::participants::Lead;
-
-/// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
-const LEDGER_IDLE: Duration = Duration::from_secs(2);
-/// Above this many ledgers (about 25 MB), idle ones are dropped after one timeout instead.
-const LEDGERS_MAX: usize = 1 << 16;
 
 /// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.
 const LOCAL_ROUNDS_MAX: usize = 8;
@@ -64,16 +57,13 @@ pub(super) enum Support {
     AllExcept(BTreeSet<ReplicaId>),
 }
 
-/// The leases of one node, as a holder and as an arbiter.
+/// The leases of one node. Tracks the peers and the stalls, and dispatches events to each type of lease.
 #[derive(Default)]
 pub(super) struct Leases {
     support: Support,
     /// The longest wait for a lease. With zero the requests of this node ignore leases, but it still serves its peers.
     wait_max: Duration,
     peers: Peers,
-    /// The smallest and the largest number of nodes of the last second. Nodes learn of a change at different times, so an arbiter
-    /// derives the implicit leases from the first, and a holder its own from the second.
-    sizes: (u64, u64),
     stall: StallDetector,
     /// As of the last review.
     arbiters: Arbiters,
@@ -83,19 +73,12 @@ pub(super) struct Leases {
     allocates_from: Duration,
     /// The last flush has left ledgers unallocated for that reason, or because of a stall.
     is_allocation_paused: bool,
-    serials: Serials,
-    holdings: Table<RowRef, Holding>,
-    ledgers: Table<RowKey, Ledger>,
-    /// Ledgers that have changed since their last allocation.
-    unallocated: BTreeSet<RowKey>,
+    windows: WindowLeases,
     pools: PoolLeases,
-    /// Messages between the holder and the arbiter in this node.
-    local: Vec<(RowKey, LeaseMessage)>,
     /// The arbiters may have changed.
     needs_review: bool,
     has_legacy_peers: bool,
-    is_leaving: bool,
-    /// Without its links.
+    /// Without its links and its counts of messages.
     health: LeaseHealth,
 }
 
@@ -119,16 +102,22 @@ impl Leases {
         let members: BTreeSet<_> = members.map(|(peer, _)| peer).collect();
         self.has_legacy_peers = members.len() < known.origins.everybody().len();
         for gone in self.peers.set_members(&members, known.origins) {
-            self.ledgers.values_mut().for_each(|ledger| ledger.forget(gone));
+            self.windows
+                .ledgers
+                .values_mut()
+                .for_each(|ledger| ledger.forget(gone));
             self.pools.forget(gone);
         }
         let nodes = self.peers.nodes();
-        self.set_sizes(known, (self.sizes.0.min(nodes), self.sizes.1.max(nodes)));
+        self.set_sizes(
+            known,
+            (self.peers.sizes.0.min(nodes), self.peers.sizes.1.max(nodes)),
+        );
         self.needs_review = true;
     }
 
     fn set_sizes(&mut self, known: Known<'_>, (smallest, largest): (u64, u64)) {
-        self.sizes = (smallest.max(2), largest);
+        self.peers.sizes = (smallest.max(2), largest);
         let older = known
             .origins
             .live()
@@ -183,65 +172,62 @@ impl Leases {
             rule: key.rule,
             key: key.key,
         };
+        let (peers, counters) = (&mut self.peers, known.counters);
         match message {
-            LeaseMessage::PoolReport(report) => {
-                self.handle_pool_report(known.counters, from, pool, &report, now);
-            }
-            LeaseMessage::PoolGrant(grant) => {
-                self.handle_pool_grant(known.counters, pool, &grant, now);
-            }
+            LeaseMessage::PoolReport(report) => self
+                .pools
+                .handle_report(peers, counters, from, pool, &report, now),
+            // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
+            LeaseMessage::PoolGrant(_) if self.stall.is_reading(now.monotonic) => {}
+            LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(peers, counters, pool, &grant, now),
             LeaseMessage::PoolRecall(recall) => {
-                self.handle_pool_recall(known.counters, from, pool, recall, now);
+                self.pools.handle_recall(peers, counters, from, pool, recall, now)
             }
             LeaseMessage::Grant(grant) => {
                 if from == OWN && message.is_recall() {
                     // Without a row, this node's next request would use the implicit lease that it has just returned.
-                    _ = known.counters.find_or_insert(&key, now.wall);
+                    _ = counters.find_or_insert(&key, now.wall);
                 }
-                self.handle_grant(known.counters, from, key, grant, now);
+                self.windows.handle_grant(peers, counters, from, key, grant, now);
             }
             LeaseMessage::Report(report) => {
-                // As many ledgers as rows: beyond that the requests time out, and their node reports it.
-                let has_room = self.ledgers.len() < LEDGERS_MAX.max(known.counters.capacity() as usize);
-                let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
-                if is_wanted && !self.peers.has_declined(key.key) {
-                    let ledger = self.ledgers.touch(key, now.monotonic, Ledger::default);
-                    ledger.handle_report(from, report, self.peers.timeout(), now.monotonic);
-                    self.unallocated.insert(key);
-                }
+                self.windows
+                    .handle_report(peers, counters, from, key, report, now);
             }
         }
     }
 
-    fn allocate(&mut self, known: Known<'_>, key: RowKey, now: Now) {
-        let Some(ledger) = self.ledgers.get_mut(&key) else {
-            return;
-        };
-        if let Some(row) = known.counters.find(&key) {
-            ledger.merge_count(OWN, known.counters.view(row).map_or(0, |view| view.own));
-            for peer in known.rows.get(row).map_or(&[][..], RowState::peers) {
-                ledger.merge_count(peer.origin(), peer.count());
-            }
-        }
-        ledger.merge_count(INHERITED, known.inherited(&key));
-        let cluster = self.peers.cluster(self.sizes.0);
-        let mut grants = Vec::new();
-        ledger.allocate(cluster, now.monotonic, &mut grants);
-        let timer = ledger.poll_timeout();
-        self.ledgers.set_timer(key, timer);
-        for (node, grant) in grants {
-            self.send(node, key, LeaseMessage::Grant(grant));
-        }
+    /// `row`, which is not bounded, has counted hits here or on a peer.
+    pub(super) fn handle_count(
+        &mut self,
+        counters: &Counters,
+        row: RowRef,
+        view: &RowView,
+        is_own: bool,
+        now: Now,
+    ) {
+        self.windows
+            .handle_count(&mut self.peers, counters, row, view, is_own, now);
     }
 
-    fn send(&mut self, to: OriginIndex, key: RowKey, message: LeaseMessage) {
-        self.health.requests += u64::from(message.is_request());
-        self.health.recalls += u64::from(message.is_recall());
-        if to == OWN {
-            self.local.push((key, message));
-        } else {
-            self.peers.send(to, key, message);
-        }
+    /// Requests wait for a lease of `row`.
+    pub(super) fn handle_demand(&mut self, counters: &Counters, row: RowRef, now: Now) {
+        self.windows.handle_demand(&mut self.peers, counters, row, now);
+    }
+
+    /// Reports the pools that requests wait for.
+    pub(super) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
+        self.pools.handle_changes(&mut self.peers, counters, now);
+    }
+
+    /// This node is shutting down.
+    pub(super) fn handle_leave(&mut self, counters: &Counters, now: Now) {
+        self.pools.handle_leave(&mut self.peers, counters, now);
+    }
+
+    /// Returns whether the levels that have just been saved must be pushed now, and resets that.
+    pub(super) fn take_urgent_levels(&mut self) -> bool {
+        std::mem::take(&mut self.pools.has_urgent_level)
     }
 
     /// Retransmits requests, recalls and probes.
@@ -251,31 +237,23 @@ impl Leases {
             self.note_takeover(known.origins, suspect, now);
             self.needs_review = true;
         }
-        for row in self.holdings.due(now.monotonic) {
-            self.review(known.counters, row, Trigger::Retry, now);
-        }
-        self.unallocated.extend(self.ledgers.due(now.monotonic));
-        self.handle_pool_timeout(known.counters, now);
+        self.windows.handle_timeout(&mut self.peers, known.counters, now);
+        self.pools.handle_timeout(&mut self.peers, known.counters, now);
     }
 
     /// Probes peers and drops idle state.
     pub(super) fn handle_tick(&mut self, known: Known<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
         let nodes = self.peers.nodes();
-        if self.sizes != (nodes.max(2), nodes)
+        if self.peers.sizes != (nodes.max(2), nodes)
             && !self.needs_review
             && now.monotonic >= self.pools.implicit_from
         {
             self.set_sizes(known, (nodes, nodes));
         }
-        self.close_idle_accounts(known.counters, now);
-        self.handle_pool_tick(known.counters, now);
-        let timeout = self.peers.timeout();
-        let cutoff = |ledgers| {
-            now.monotonic
-                .saturating_sub(timeout + LEDGER_IDLE * u32::from(ledgers <= LEDGERS_MAX))
-        };
-        while self.ledgers.pop_idle(cutoff(self.ledgers.len())).is_some() {}
+        self.windows.close_idle_accounts(&self.peers, known.counters, now);
+        self.pools.handle_tick(&mut self.peers, known.counters, now);
+        self.windows.drop_idle_ledgers(self.peers.timeout(), now);
     }
 
     /// Returns whether every live node takes part in leases and is reachable.
@@ -288,16 +266,19 @@ impl Leases {
             // After a stall the detector sets the time.
             self.stall.is_running().then_some(self.allocates_from)
         } else {
-            [self.ledgers.poll_timeout(), self.pools.ledgers.poll_timeout()]
-                .into_iter()
-                .flatten()
-                .min()
+            [
+                self.windows.ledgers.poll_timeout(),
+                self.pools.ledgers.poll_timeout(),
+            ]
+            .into_iter()
+            .flatten()
+            .min()
         };
         let timers = [
             allocation,
             self.stall.poll_timeout(),
-            (self.needs_review || !self.local.is_empty()).then_some(Duration::ZERO),
-            self.holdings.poll_timeout(),
+            (self.needs_review || !self.peers.local.is_empty()).then_some(Duration::ZERO),
+            self.windows.holdings.poll_timeout(),
             self.peers.poll_timeout(),
             self.pools.holdings.poll_timeout(),
         ];
@@ -308,11 +289,9 @@ impl Leases {
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
         let has_other_arbiters = self.review_arbiters(now);
-        for row in self.holdings.due(Duration::MAX) {
-            self.review(counters, row, Trigger::Demand, now);
-        }
-        self.unallocated.extend(self.ledgers.due(Duration::MAX));
-        self.review_pools(counters, has_other_arbiters, now);
+        self.windows.review_all(&mut self.peers, counters, now);
+        self.pools
+            .review_all(&mut self.peers, counters, has_other_arbiters, now);
     }
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
@@ -324,29 +303,22 @@ impl Leases {
         if self.needs_review {
             self.review_all(known.counters, now);
         }
-        self.apply_bucket_changes(known.counters, now);
+        self.pools.apply_bucket_changes(&self.peers, known.counters, now);
         for _ in 0..LOCAL_ROUNDS_MAX {
-            for (key, message) in std::mem::take(&mut self.local) {
+            for (key, message) in std::mem::take(&mut self.peers.local) {
                 self.handle_message(known, OWN, key, message, now);
             }
             self.is_allocation_paused = now.monotonic < self.allocates_from || !self.stall.is_running();
             if self.is_allocation_paused {
                 break;
             }
-            while let Some(key) = self.unallocated.pop_first() {
-                self.allocate(known, key, now);
-            }
-            self.allocate_pools(known.counters, now);
-            if self.local.is_empty() {
+            self.windows.allocate_changed(&mut self.peers, known, now);
+            self.pools.allocate_changed(&mut self.peers, known.counters, now);
+            if self.peers.local.is_empty() {
                 break;
             }
         }
         self.peers.flush(outbox, known.origins, now);
         known.counters.set_round_trip(self.peers.slowest());
     }
-}
-
-/// Returns the time until the retransmission that follows `attempts` earlier ones.
-fn backoff(interval: Duration, attempts: u32) -> Duration {
-    interval * (1 << attempts.min(2))
 }

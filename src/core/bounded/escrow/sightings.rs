@@ -1,4 +1,4 @@
-//! Whom membership shows, and what they said: by which mode they decide, and who of them may inherit.
+//! The members as the escrow sees them: their announced sync modes, and the candidates for a handoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! How rights to one row move between replicas: asks, grants, and when a denial is certain.
+//! The rules by which the tokens (rights) of one row move between replicas: requests, grants and final denials.
 //!
 //! A bounded counter (Balegas et al. 2015). A replica's rights are its share plus what it was granted, less
 //! what it consumed; to grant is to consume. The giver deducts first, in the same account that decisions

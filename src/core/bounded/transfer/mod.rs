@@ -6,7 +6,7 @@
 //! before it told of them, less what those it inherited from consumed.
 //!
 //! In reading order: `holdings` (what this replica may spend by itself), `row_transfers` (what is known of one row),
-//! and here: looking for rights, answering who looks for them, and telling decisions and those who wait.
+//! `requester` (asks for tokens), `donor` and `account` (grants them). This file applies the results to the counter table.
 
 mod account;
 mod holdings;
@@ -306,8 +306,6 @@ impl Transfers {
         }
     }
 
-    // Looking for rights: ahead of need, for those who wait, and until it is certain that there are none.
-
     /// A bounded row has admitted hits: asks for more where it runs low.
     pub(crate) fn look_ahead(&mut self, known: Known<'_>, row: RowRef, view: &RowView, now: Now) {
         let low = view
@@ -375,7 +373,7 @@ impl Transfers {
     }
 
     /// Asks for what `row` lacks, and denies those who wait once it is certain that nobody has it.
-    fn look_for_rights(&mut self, known: Known<'_>, row: RowRef, purpose: Purpose, now: Now) {
+    pub(super) fn look_for_rights(&mut self, known: Known<'_>, row: RowRef, purpose: Purpose, now: Now) {
         let view = known.counters.view(row).filter(|view| view.bounded);
         let Some((view, limit)) = view.and_then(|view| Some((view, view.limit?))) else {
             return self.schedule(row, None);
@@ -501,8 +499,6 @@ impl Transfers {
         self.are_open() && !self.leaving && known.origins.has_peers()
     }
 
-    // Answering those who look for rights.
-
     /// Answers `asker`. What is granted was deducted before this returns.
     pub(crate) fn handle_ask(
         &mut self,
@@ -555,7 +551,7 @@ impl Transfers {
 
     /// Tells those who were told that there is nothing here that there is now: `left`. Where that is too little for
     /// a request that waits here, only those to whom this replica would yield it.
-    fn tell_askers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, left: u64) {
+    pub(super) fn tell_askers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, left: u64) {
         if self.leaving || !self.holdings.exist() {
             return;
         }

@@ -1,4 +1,4 @@
-//! Who inherits the rights of a replica that leaves.
+//! The handoff of the tokens of a replica that leaves.
 //!
 //! Rights are implicit for every key, so a leaver cannot grant them key by key: it publishes one will.
 //! Its heir owns, in every open window, the shares, the grants and the consumption of the leaver and of

@@ -1,4 +1,4 @@
-//! How much of each replica's version log is held here, and what is missing in it.
+//! The received part of each replica's version log, and its gaps.
 //!
 //! Rows may be refused, or come before what stands in front of them. What this node claims to hold of a log
 //! never reaches beyond such a hole, and what it took in without a claim is remembered, so that somebody passes it on

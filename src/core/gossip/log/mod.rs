@@ -2,7 +2,7 @@
 //!
 //! - `version_log`, `entries`: one log, and its storage.
 //! - `progress`: the received ranges of one log.
-//! - `held`: the logs of all replicas, and their gaps.
+//! - `replica_logs`: the logs of all replicas, and their gaps.
 
 mod entries;
 pub(super) mod held;

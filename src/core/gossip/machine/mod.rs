@@ -1,4 +1,4 @@
-//! The replication state machine: what happens goes in, what to send comes out.
+//! The replication state machine: takes events, and returns the datagrams to send.
 //!
 //! Its parts own their state and know nothing of each other's; here stands who is told of what, and in which order.
 

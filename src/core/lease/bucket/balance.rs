@@ -5,11 +5,14 @@
 
 use std::time::Duration;
 
-use crate::lease::pool::SAVED_FROM;
 use crate::lease::window::size;
 use crate::table::register::Level;
 use bincode::{Decode, Encode};
 use weir_rules::UnixMillis;
+
+/// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
+/// key for at least as long.
+pub(crate) const SAVED_FROM: Duration = Duration::from_secs(1);
 
 /// Threads read the clock at slightly different times. A clock that is further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);

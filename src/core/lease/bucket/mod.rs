@@ -1,7 +1,10 @@
 //! Token buckets. Their lease protocol is in `lease::pool`.
 //!
 //! - `balance`: the level and its refill.
+//! - `holder`, `arbiter`: the level of a pool and of its ledger, and their registers.
 //! - `shape`: the size of a rule's bucket for each client, and the transfer of levels when the rule changes.
 
+mod arbiter;
 pub(crate) mod balance;
+mod holder;
 pub(crate) mod shape;

@@ -197,6 +197,11 @@ impl Link {
     }
 }
 
+/// Returns the time until the retransmission that follows `attempts` earlier ones.
+pub(crate) fn backoff(interval: Duration, attempts: u32) -> Duration {
+    interval * (1 << attempts.min(2))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -27,6 +27,14 @@ pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 /// See the module.
 #[derive(Default)]
 pub(crate) struct Peers {
+    /// The smallest and the largest number of nodes of the last second. Nodes learn of a change at different times, so an arbiter
+    /// derives the implicit leases from the first, and a holder its own from the second.
+    pub(crate) sizes: (u64, u64),
+    /// Messages between the holder and the arbiter in this node.
+    pub(crate) local: Vec<(RowKey, LeaseMessage)>,
+    /// The requests and the recalls sent since the start.
+    pub(crate) requests: u64,
+    pub(crate) recalls: u64,
     links: BTreeMap<OriginIndex, Link>,
     /// The links that await an echo.
     probed: BTreeSet<OriginIndex>,
@@ -165,11 +173,11 @@ impl Peers {
     }
 
     /// Returns the view of an arbiter that derives the implicit leases from this many `nodes`.
-    pub(crate) fn cluster(&self, nodes: u64) -> Cluster<'_> {
+    pub(crate) fn cluster(&self) -> Cluster<'_> {
         Cluster {
             reachable: &self.reachable,
             lagging: &self.lagging,
-            nodes,
+            nodes: self.sizes.0,
             timeout: self.timeout(),
             retry_interval: retry_interval(self.slowest),
         }
@@ -229,6 +237,11 @@ impl Peers {
 
     /// Queues a message for `peer`.
     pub(crate) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
+        self.requests += u64::from(message.is_request());
+        self.recalls += u64::from(message.is_recall());
+        if peer == OWN {
+            return self.local.push((row, message));
+        }
         let batch = self.outgoing.entry(peer).or_default();
         // The requests of a single client gain nothing by batching.
         self.is_urgent |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();

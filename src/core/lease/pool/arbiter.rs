@@ -1,21 +1,19 @@
-//! Connects token buckets and concurrency limits to the lease transport, and makes this node their arbiter. `pool_holder` has
-//! the other side.
+//! This node as the arbiter of token buckets and concurrency limits, and the state that it shares with `holder`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::PoolKey;
-use super::claim::SAVED_FROM;
 use super::holder::{Holding, Trigger};
 use super::ledger::{PoolCluster, PoolLedger};
 use super::message::PoolReport;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;
-use crate::lease::Leases;
+use crate::lease::bucket::balance::SAVED_FROM;
 use crate::lease::bucket::shape::BucketShapes;
 use crate::lease::peers::arbiters::Arbiters;
-use crate::lease::peers::peer_set::WRITE_OFF_AFTER;
+use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
 use crate::lease::slots::standby::Standby;
 use crate::lease::timed_table::Table;
 use crate::table::Counters;
@@ -33,7 +31,7 @@ const WINDOW: Window = Window {
     end: UnixMillis(1_000),
 };
 
-/// The state of [`Leases`] for pools.
+/// The leases of token buckets and concurrency limits of one node, as a holder and as an arbiter.
 #[derive(Default)]
 pub(crate) struct PoolLeases {
     pub(crate) holdings: Table<PoolKey, Holding>,
@@ -50,7 +48,9 @@ pub(crate) struct PoolLeases {
     /// When keys may last have come from another ledger.
     succeeded_at: Option<Duration>,
     /// A level has been saved that peers need before the next tick.
-    has_urgent_level: bool,
+    pub(crate) has_urgent_level: bool,
+    /// This node is shutting down, so every level is saved.
+    pub(crate) is_leaving: bool,
 }
 
 impl PoolLeases {
@@ -69,99 +69,100 @@ impl PoolLeases {
         self.succeeded_at = Some(now.monotonic);
         self.ledgers.values_mut().for_each(PoolLedger::take_over);
     }
-}
 
-impl Leases {
     /// The members, their conditions or the arbiters may have changed.
-    pub(crate) fn review_pools(&mut self, counters: &Counters, has_other_arbiters: bool, now: Now) {
-        let (nodes, standbys) = (self.peers.nodes(), self.peers.standbys());
-        let has_other_nodes = std::mem::replace(&mut self.pools.nodes, nodes) != nodes;
-        let has_other_standbys = self.pools.standbys != *standbys;
-        self.pools.standbys.clone_from(standbys);
+    pub(crate) fn review_all(
+        &mut self,
+        peers: &mut Peers,
+        counters: &Counters,
+        has_other_arbiters: bool,
+        now: Now,
+    ) {
+        let (nodes, standbys) = (peers.nodes(), peers.standbys());
+        let has_other_nodes = std::mem::replace(&mut self.nodes, nodes) != nodes;
+        let has_other_standbys = self.standbys != *standbys;
+        self.standbys.clone_from(standbys);
         let is_succession = has_other_arbiters || has_other_nodes && nodes <= 2;
         if is_succession {
-            let keeps = |pool: &PoolKey| nodes > 1 && self.peers.arbiter(pool.key) == OWN;
-            for key in self.pools.ledgers.keys().into_iter().filter(|key| !keeps(key)) {
-                if let Some(ledger) = self.pools.ledgers.get_mut(&key) {
+            let keeps = |pool: &PoolKey| nodes > 1 && peers.arbiter(pool.key) == OWN;
+            for key in self.ledgers.keys().into_iter().filter(|key| !keeps(key)) {
+                if let Some(ledger) = self.ledgers.get_mut(&key) {
                     ledger.load(registers(counters, key), now.wall);
                     ledger.save(registers(counters, key), Duration::ZERO, now.wall);
                 }
             }
-            self.pools.ledgers.retain(keeps);
-            self.pools.take_over(now);
+            self.ledgers.retain(keeps);
+            self.take_over(now);
         }
         if has_other_nodes {
-            self.pools.pause_implicit(counters, now);
+            self.pause_implicit(counters, now);
         }
         if is_succession || has_other_standbys {
-            for key in self.pools.holdings.keys() {
-                self.review_pool(counters, key, Trigger::Change, now);
+            for key in self.holdings.keys() {
+                self.review(peers, counters, key, Trigger::Change, now);
             }
         }
-        self.pools
-            .unallocated
-            .extend(self.pools.ledgers.due(Duration::MAX));
+        self.unallocated.extend(self.ledgers.due(Duration::MAX));
     }
 
     /// Drops all ledgers and unused leases after a stall.
-    pub(crate) fn give_up_pools(&mut self, counters: &Counters, now: Now) {
-        self.pools.ledgers.retain(|_| false);
-        self.pools.take_over(now);
-        self.pools.pause_implicit(counters, now);
+    pub(crate) fn give_up(&mut self, counters: &Counters, now: Now) {
+        self.ledgers.retain(|_| false);
+        self.take_over(now);
+        self.pause_implicit(counters, now);
         counters.pools().restart_all();
     }
 
-    pub(crate) fn apply_bucket_changes(&mut self, counters: &Counters, now: Now) {
-        if let Some(shapes) = self.pools.shapes.successor(counters, now.wall) {
-            let arbitrates = |key| self.peers.arbiter(key) == OWN;
-            shapes.convert_levels(&self.pools.shapes, counters, arbitrates, now.wall);
-            for key in self.pools.ledgers.keys() {
-                if let Some((ledger, shape)) = self.pools.ledgers.get_mut(&key).zip(shapes.of(key))
-                    && ledger.shape() != shape
+    pub(crate) fn apply_bucket_changes(&mut self, peers: &Peers, counters: &Counters, now: Now) {
+        if let Some(shapes) = self.shapes.successor(counters, now.wall) {
+            let arbitrates = |key| peers.arbiter(key) == OWN;
+            shapes.convert_levels(&self.shapes, counters, arbitrates, now.wall);
+            for key in self.ledgers.keys() {
+                if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.of(key))
+                    && ledger.shape != shape
                 {
                     ledger.resize(shape, registers(counters, key), now.wall);
-                    self.pools.unallocated.insert(key);
+                    self.unallocated.insert(key);
                 }
             }
-            if shapes.adds_to(&self.pools.shapes) {
+            if shapes.adds_to(&self.shapes) {
                 // Its holders may have copied levels from another ID.
-                self.pools.succeeded_at = Some(now.monotonic);
+                self.succeeded_at = Some(now.monotonic);
             }
-            self.pools.shapes = shapes;
+            self.shapes = shapes;
         }
     }
 
     /// Reports the costs of this node, and records its levels, before it leaves.
-    pub(crate) fn handle_leave(&mut self, counters: &Counters, now: Now) {
+    pub(crate) fn handle_leave(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
         self.is_leaving = true;
-        self.pools.unallocated.extend(self.pools.ledgers.keys());
-        self.handle_pool_changes(counters, now);
-        self.handle_pool_tick(counters, now);
+        self.unallocated.extend(self.ledgers.keys());
+        self.handle_changes(peers, counters, now);
+        self.handle_tick(peers, counters, now);
     }
 
-    pub(crate) fn handle_pool_timeout(&mut self, counters: &Counters, now: Now) {
-        for key in self.pools.holdings.due(now.monotonic) {
-            self.review_pool(counters, key, Trigger::Timer, now);
+    pub(crate) fn handle_timeout(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+        for key in self.holdings.due(now.monotonic) {
+            self.review(peers, counters, key, Trigger::Timer, now);
         }
-        self.pools
-            .unallocated
-            .extend(self.pools.ledgers.due(now.monotonic));
+        self.unallocated.extend(self.ledgers.due(now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.
-    pub(crate) fn handle_pool_tick(&mut self, counters: &Counters, now: Now) {
+    pub(crate) fn handle_tick(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
         counters
             .pools()
-            .set_sharing(self.pools.nodes, now.monotonic >= self.pools.implicit_from);
+            .set_sharing(self.nodes, now.monotonic >= self.implicit_from);
         for key in counters.pools().take_unreported(true) {
-            self.review_pool(counters, key, Trigger::Tick, now);
+            self.review(peers, counters, key, Trigger::Tick, now);
         }
-        let cutoff = now.monotonic.saturating_sub(SAVED_FROM + self.peers.timeout());
-        while self.pools.ledgers.pop_idle(cutoff).is_some() {}
+        let cutoff = now.monotonic.saturating_sub(SAVED_FROM + peers.timeout());
+        while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
-    pub(crate) fn handle_pool_report(
+    pub(crate) fn handle_report(
         &mut self,
+        peers: &Peers,
         counters: &Counters,
         from: OriginIndex,
         key: PoolKey,
@@ -170,96 +171,94 @@ impl Leases {
     ) {
         if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
             let keys_max = counters.pools().capacity();
-            return self.pools.standby.handle_report(from, key, report, keys_max);
+            return self.standby.handle_report(from, key, report, keys_max);
         }
-        if self.peers.has_declined(key.key) {
+        if peers.has_declined(key.key) {
             return;
         }
-        let ledgers = &self.pools.ledgers;
+        let ledgers = &self.ledgers;
         // Beyond the bound the requests time out, and their node reports it.
         let has_room = ledgers.len() < 2 * counters.pools().capacity();
         match ledgers.get(&key) {
-            Some(known) if known.shape().is_bucket() != report.shape.is_bucket() => return,
+            Some(known) if known.shape.is_bucket() != report.shape.is_bucket() => return,
             None if !has_room || report.term == 0 => return,
             _ => {}
         }
-        let own_shape = self.pools.shapes.of(key).filter(|_| report.shape.is_bucket());
+        let own_shape = self.shapes.of(key).filter(|_| report.shape.is_bucket());
         // The register of a bucket has every level that outlasts this time.
         let lasts = if report.shape.is_bucket() {
-            SAVED_FROM + self.peers.timeout()
+            SAVED_FROM + peers.timeout()
         } else {
             SUCCESSION_LASTS
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
-        let is_successor = self
-            .pools
-            .succeeded_at
-            .is_some_and(|at| now.monotonic < at + lasts)
-            || self.peers.arbiter(key.key) != OWN
+        let is_successor = self.succeeded_at.is_some_and(|at| now.monotonic < at + lasts)
+            || peers.arbiter(key.key) != OWN
             || report.shape.is_bucket() && own_shape.is_none();
         let (shape, registers) = (own_shape.unwrap_or(report.shape), registers(counters, key));
         let ledger = self
-            .pools
             .ledgers
             .touch(key, now.monotonic, || PoolLedger::new(shape, is_successor));
         ledger.load(registers, now.wall);
         ledger.resize(shape, registers, now.wall);
         ledger.handle_report(from, report, now);
-        self.pools.unallocated.insert(key);
+        self.unallocated.insert(key);
     }
 
     /// Allocates the ledgers that have changed.
-    pub(crate) fn allocate_pools(&mut self, counters: &Counters, now: Now) {
-        if self.pools.unallocated.is_empty() {
+    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+        if self.unallocated.is_empty() {
             return;
         }
-        let suspects = self.peers.suspects(WRITE_OFF_AFTER, now.monotonic);
-        while let Some(key) = self.pools.unallocated.pop_first() {
-            self.allocate_pool(counters, key, &suspects, now);
+        let suspects = peers.suspects(WRITE_OFF_AFTER, now.monotonic);
+        while let Some(key) = self.unallocated.pop_first() {
+            self.allocate(peers, counters, key, &suspects, now);
         }
     }
 
-    fn allocate_pool(&mut self, counters: &Counters, key: PoolKey, suspects: &[OriginIndex], now: Now) {
-        let Some(ledger) = self.pools.ledgers.get_mut(&key) else {
+    fn allocate(
+        &mut self,
+        peers: &mut Peers,
+        counters: &Counters,
+        key: PoolKey,
+        suspects: &[OriginIndex],
+        now: Now,
+    ) {
+        let Some(ledger) = self.ledgers.get_mut(&key) else {
             return;
         };
         let view = PoolCluster {
-            cluster: self.peers.cluster(self.sizes.0),
+            cluster: peers.cluster(),
             suspects,
-            standby_slots: &|node| self.pools.standby.slots_of(node, key),
+            standby_slots: &|node| self.standby.slots_of(node, key),
         };
         let (registers, mut messages) = (registers(counters, key), Vec::new());
         ledger.load(registers, now.wall);
         let timer = ledger.allocate(view, now, &mut messages);
-        let is_urgent = ledger.take_urgent_level(self.peers.timeout(), now.wall);
+        let is_urgent = ledger.take_urgent_level(peers.timeout(), now.wall);
         ledger.save(
             registers,
             SAVED_FROM * u32::from(!is_urgent && !self.is_leaving),
             now.wall,
         );
-        self.pools.has_urgent_level |= is_urgent;
-        self.pools.ledgers.set_timer(key, timer);
+        self.has_urgent_level |= is_urgent;
+        self.ledgers.set_timer(key, timer);
         for (node, message) in messages {
-            self.send_pool(node, key, message);
+            send(peers, node, key, message);
         }
-    }
-
-    /// Returns whether the levels that have just been saved must be pushed now, and resets that.
-    pub(crate) fn take_urgent_levels(&mut self) -> bool {
-        std::mem::take(&mut self.pools.has_urgent_level)
-    }
-
-    pub(crate) fn send_pool(
-        &mut self,
-        to: OriginIndex,
-        PoolKey { rule, key }: PoolKey,
-        message: LeaseMessage,
-    ) {
-        let window = WINDOW;
-        self.send(to, RowKey { rule, window, key }, message);
     }
 }
 
 pub(crate) fn registers(counters: &Counters, key: PoolKey) -> Registers<'_> {
     Registers::of_pool(counters, key, SyncMode::Gossip)
+}
+
+pub(super) fn send(
+    peers: &mut Peers,
+    to: OriginIndex,
+    PoolKey { rule, key }: PoolKey,
+    message: LeaseMessage,
+) {
+    let window = WINDOW;
+    peers.send(to, RowKey { rule, window, key }, message);
 }

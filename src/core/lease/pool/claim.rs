@@ -13,10 +13,6 @@ use crate::table::register::Registers;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-/// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
-/// key for at least as long.
-pub(crate) const SAVED_FROM: Duration = Duration::from_secs(1);
-
 /// Identifies a pool, with the parameters that create it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolRef {

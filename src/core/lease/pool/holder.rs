@@ -1,14 +1,15 @@
 //! This node as a holder of token buckets and concurrency limits: when it reports, and to whom.
 
 use super::PoolKey;
-use super::arbiter::registers;
+use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
 use super::state::{ANSWER_LASTS, Pool, Sharing};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::bucket::balance::Shape;
-use crate::lease::{Leases, backoff};
+use crate::lease::peers::link::backoff;
+use crate::lease::peers::peer_set::Peers;
 use crate::table::Counters;
 use weir_rules::Now;
 
@@ -29,16 +30,23 @@ pub(crate) enum Trigger {
     Timer,
 }
 
-impl Leases {
+impl PoolLeases {
     /// Reports the pools that requests wait for.
-    pub(crate) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
+    pub(crate) fn handle_changes(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
         for key in counters.pools().take_unreported(false) {
-            self.review_pool(counters, key, Trigger::Change, now);
+            self.review(peers, counters, key, Trigger::Change, now);
         }
     }
 
     /// Sends the reports that are due, and sets the timer of the next.
-    pub(crate) fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
+    pub(crate) fn review(
+        &mut self,
+        peers: &mut Peers,
+        counters: &Counters,
+        key: PoolKey,
+        trigger: Trigger,
+        now: Now,
+    ) {
         let has_account = counters.pools().with(key, None, |pool, sharing| {
             if sharing.is_shared() {
                 pool.load(registers(counters, key), sharing, now.wall);
@@ -46,30 +54,36 @@ impl Leases {
             // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
             if trigger == Trigger::Timer
                 && !pool.awaits_answer()
-                && let Some(shape) = self.pools.shapes.of(key)
+                && let Some(shape) = self.shapes.of(key)
             {
                 pool.update(shape, now.wall);
             }
             if pool.has_account() {
-                self.review_account(counters, (key, pool, sharing), trigger, now);
+                self.review_account(peers, counters, (key, pool, sharing), trigger, now);
             }
             let slots = pool.slots_beyond_implicit(sharing);
-            self.update_standby(counters, (key, pool.shape()), slots);
+            self.update_standby(peers, counters, (key, pool.shape()), slots);
             pool.has_account()
         });
         if has_account != Some(true) {
-            self.pools.holdings.remove(&key);
+            self.holdings.remove(&key);
         }
     }
 
     /// Tells the standby of an arbiter about the `slots` that this node holds, and withdraws them from the previous one.
-    fn update_standby(&mut self, counters: &Counters, (key, shape): (PoolKey, Shape), slots: Option<u64>) {
-        let Some(holding) = self.pools.holdings.get_mut(&key) else {
+    fn update_standby(
+        &mut self,
+        peers: &mut Peers,
+        counters: &Counters,
+        (key, shape): (PoolKey, Shape),
+        slots: Option<u64>,
+    ) {
+        let Some(holding) = self.holdings.get_mut(&key) else {
             return;
         };
         let next = slots
             .filter(|_| holding.arbiter == OWN)
-            .and_then(|slots| Some((self.peers.standby(key.key)?, slots)));
+            .and_then(|slots| Some((peers.standby(key.key)?, slots)));
         let last = std::mem::replace(&mut holding.standby, next);
         let withdrawn = last.filter(|(node, _)| next.is_none_or(|next| next.0 != *node));
         for (node, slots) in withdrawn
@@ -83,19 +97,20 @@ impl Leases {
                 used: slots.min(shape.capacity).cast_signed(),
                 ..PoolReport::default()
             };
-            self.send_pool(node, key, LeaseMessage::PoolReport(report));
+            send(peers, node, key, LeaseMessage::PoolReport(report));
         }
     }
 
     fn review_account(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
         trigger: Trigger,
         now: Now,
     ) {
-        let arbiter = self.peers.arbiter(key.key);
-        let holding = self.pools.holdings.get_or_insert(key, || Holding {
+        let arbiter = peers.arbiter(key.key);
+        let holding = self.holdings.get_or_insert(key, || Holding {
             arbiter,
             attempts: 0,
             standby: None,
@@ -109,54 +124,51 @@ impl Leases {
         let may_close = trigger != Trigger::Change;
         let report =
             is_due.then(|| pool.report(counters.pools().next_serial(), may_close, sharing, now.wall));
-        let retry = backoff(self.peers.retry_interval(arbiter), holding.attempts);
+        let retry = backoff(peers.retry_interval(arbiter), holding.attempts);
         let timer = match () {
             () if !pool.awaits_answer() => pool.close_after(),
             () if pool.is_parked() => Some(retry.max(ANSWER_LASTS)),
             () => Some(retry),
         };
-        self.pools
-            .holdings
+        self.holdings
             .set_timer(key, timer.map(|after| now.monotonic.saturating_add(after)));
         if let Some(report) = report {
-            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report));
+            send(peers, arbiter, key, LeaseMessage::PoolReport(report));
         }
     }
 
-    pub(crate) fn handle_pool_grant(
+    pub(crate) fn handle_grant(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         key: PoolKey,
         grant: &PoolGrant,
         now: Now,
     ) {
-        if self.stall.is_reading(now.monotonic) {
-            // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
-            return;
-        }
         let apply = |pool: &mut Pool, sharing| {
             pool.merge(registers(counters, key), now.wall);
             pool.handle_grant(grant, sharing, now.wall)
         };
         if counters.pools().with(key, None, apply) == Some(true) {
-            if let Some(holding) = self.pools.holdings.get_mut(&key) {
+            if let Some(holding) = self.holdings.get_mut(&key) {
                 holding.attempts = 0;
             }
-            self.review_pool(counters, key, Trigger::Change, now);
+            self.review(peers, counters, key, Trigger::Change, now);
         }
     }
 
-    pub(crate) fn handle_pool_recall(
+    pub(crate) fn handle_recall(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         from: OriginIndex,
         key: PoolKey,
         recall: PoolRecall,
         now: Now,
     ) {
-        let (pools, is_arbiter) = (counters.pools(), from == self.peers.arbiter(key.key));
+        let (pools, is_arbiter) = (counters.pools(), from == peers.arbiter(key.key));
         // A change of arbiters opens a new account, which must come first.
-        self.review_pool(counters, key, Trigger::Change, now);
+        self.review(peers, counters, key, Trigger::Change, now);
         let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {
             if sharing.is_shared() {
                 pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
@@ -172,8 +184,8 @@ impl Leases {
             ..PoolReport::default()
         };
         if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
-            self.send_pool(from, key, LeaseMessage::PoolReport(report));
+            send(peers, from, key, LeaseMessage::PoolReport(report));
         }
-        self.review_pool(counters, key, Trigger::Change, now);
+        self.review(peers, counters, key, Trigger::Change, now);
     }
 }

@@ -3,8 +3,8 @@
 //! This file has the bounded table. Request threads and the gossip thread lock one of its shards to update a single
 //! key. In reading order:
 //!
-//! - `state`: one key.
-//! - `claim`, `waiters`: one request, and the requests that wait.
+//! - `key`, `state`: the identity and the state of one key.
+//! - `permit`, `waiters`: one request, and the requests that wait.
 //! - `message`: the lease protocol, which `model` checks.
 //! - `holder`: this node's reports to arbiters.
 //! - `ledger`, `arbiter`: an arbiter's rules, and their connection to the transport.
@@ -12,7 +12,7 @@
 pub(super) mod arbiter;
 mod claim;
 mod holder;
-mod ledger;
+pub(super) mod ledger;
 mod message;
 #[cfg(test)]
 mod model;
@@ -33,10 +33,10 @@ use crossbeam_queue::SegQueue;
 use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
 pub use self::claim::Permit;
-pub(crate) use self::claim::{Claim, PoolRef, Reading, SAVED_FROM, Wait};
+pub(crate) use self::claim::{Claim, PoolRef, Reading, Wait};
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub(crate) use self::state::{Pool, Progress, Queue, Sharing};
-pub(crate) use super::bucket::balance::Shape;
+pub(crate) use super::bucket::balance::{SAVED_FROM, Shape};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

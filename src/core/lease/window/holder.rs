@@ -1,12 +1,13 @@
 //! The leases that this node holds: requests them for waiting requests, renews them, and gives them back.
 
+use super::WindowLeases;
 use super::account::{Account, Usage};
-use super::size;
-use super::size::Lease;
+use super::size::{self, Lease};
 use crate::decide::Demand;
 use crate::gossip::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::{Leases, backoff};
+use crate::lease::peers::link::backoff;
+use crate::lease::peers::peer_set::Peers;
 use crate::table::lease_state::LeasedRow;
 use crate::table::{Counters, RowRef, RowView};
 use weir_rules::{Now, RowKey};
@@ -50,10 +51,11 @@ fn usage_of(counters: &Counters, row: RowRef, reading: &LeasedRow) -> Usage {
     }
 }
 
-impl Leases {
+impl WindowLeases {
     /// `row`, which is not bounded, has counted hits here or on a peer.
     pub(crate) fn handle_count(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         row: RowRef,
         view: &RowView,
@@ -68,18 +70,14 @@ impl Leases {
         }
         let may_be_low = is_own && view.own > 1 && !counters.lead().is_free();
         if may_be_low || self.holdings.has_timers() && self.holdings.timer(&row).is_some() {
-            self.review(
-                counters,
-                row,
-                if is_own { Trigger::Hits } else { Trigger::Demand },
-                now,
-            );
+            let trigger = if is_own { Trigger::Hits } else { Trigger::Demand };
+            self.review(peers, counters, row, trigger, now);
         }
     }
 
     /// Requests wait for a lease of `row`.
-    pub(crate) fn handle_demand(&mut self, counters: &Counters, row: RowRef, now: Now) {
-        self.review(counters, row, Trigger::Demand, now);
+    pub(crate) fn handle_demand(&mut self, peers: &mut Peers, counters: &Counters, row: RowRef, now: Now) {
+        self.review(peers, counters, row, Trigger::Demand, now);
     }
 
     /// Gives up all explicit leases, and the grants in transit.
@@ -95,6 +93,7 @@ impl Leases {
     /// Applies a message of an arbiter, and wakes or denies the waiting requests.
     pub(crate) fn handle_grant(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         from: OriginIndex,
         key: RowKey,
@@ -113,7 +112,7 @@ impl Leases {
                     demand: Demand::default(),
                 };
                 let report = Account::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
-                self.send(from, key, LeaseMessage::Report(report));
+                peers.send(from, key, LeaseMessage::Report(report));
             }
             return;
         };
@@ -139,11 +138,18 @@ impl Leases {
             Verdict::Recall { keep, preempts } => Trigger::Recall { from, keep, preempts },
             _ => Trigger::Demand,
         };
-        self.review(counters, row, trigger, now);
+        self.review(peers, counters, row, trigger, now);
     }
 
     /// Denies the waiting requests that the limit has no room for, and reports to the arbiter if necessary.
-    pub(crate) fn review(&mut self, counters: &Counters, row: RowRef, trigger: Trigger, now: Now) {
+    pub(crate) fn review(
+        &mut self,
+        peers: &mut Peers,
+        counters: &Counters,
+        row: RowRef,
+        trigger: Trigger,
+        now: Now,
+    ) {
         let nodes = counters.lead().of();
         let is_recall = matches!(trigger, Trigger::Recall { .. });
         let reading = counters
@@ -183,11 +189,12 @@ impl Leases {
         if trigger == Trigger::Retry && usage.demand.covered > 0 {
             counters.waiting().rights_came(row, reading.unused());
         }
-        self.report(counters, row, (reading, usage), trigger, now);
+        self.report(peers, counters, row, (reading, usage), trigger, now);
     }
 
     fn report(
         &mut self,
+        peers: &mut Peers,
         counters: &Counters,
         row: RowRef,
         (mut reading, mut usage): (LeasedRow, Usage),
@@ -195,7 +202,7 @@ impl Leases {
         now: Now,
     ) {
         let (key, serials) = (reading.view.key, &mut self.serials);
-        let arbiter = self.peers.arbiter(key.key);
+        let arbiter = peers.arbiter(key.key);
         let holding = self.holdings.touch(row, now.monotonic, || Holding {
             account: Account::open(reading.lease.ceiling, serials),
             arbiter,
@@ -252,7 +259,7 @@ impl Leases {
         let answer = recaller.map(|to| (to, account.report(&usage, false, serials)));
         let request = asks.then(|| (arbiter, account.report(&usage, true, serials)));
         holding.attempts += u32::from(trigger == Trigger::Retry);
-        let retry_at = now.monotonic + backoff(self.peers.retry_interval(arbiter), holding.attempts);
+        let retry_at = now.monotonic + backoff(peers.retry_interval(arbiter), holding.attempts);
         let is_active = holding.account.has_request() || usage.demand.covered > 0 || lacks;
         let running = self
             .holdings
@@ -261,13 +268,13 @@ impl Leases {
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
         for (to, report) in answer.into_iter().chain(request) {
-            self.send(to, key, LeaseMessage::Report(report));
+            peers.send(to, key, LeaseMessage::Report(report));
         }
     }
 
     /// Closes idle accounts. Their leases stay, within the bound that an arbiter derives from the count.
-    pub(crate) fn close_idle_accounts(&mut self, counters: &Counters, now: Now) {
-        let cutoff = now.monotonic.saturating_sub(self.peers.timeout());
+    pub(crate) fn close_idle_accounts(&mut self, peers: &Peers, counters: &Counters, now: Now) {
+        let cutoff = now.monotonic.saturating_sub(peers.timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(reading) = counters.leased_row(row, now.wall) {
                 let ceiling = ceiling_without_ledger(counters, &reading);

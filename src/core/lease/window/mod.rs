@@ -2,12 +2,52 @@
 //!
 //! - `size`, `participants`: the sizes of leases, and the number of nodes that share a limit.
 //! - `account`, `ledger`: the rules of a holder and of an arbiter, which `model` checks.
-//! - `holder`: applies accounts to rows and waiting requests.
+//! - `holder`, `arbiter`: the two roles of [`WindowLeases`], which apply those rules to rows and waiting requests.
 
-pub(super) mod account;
-pub(super) mod holder;
+mod account;
+mod arbiter;
+mod holder;
 pub(super) mod ledger;
 #[cfg(test)]
 mod model;
 pub(crate) mod participants;
 pub(crate) mod size;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use self::account::Serials;
+use self::holder::{Holding, Trigger};
+use self::ledger::Ledger;
+use super::peers::peer_set::Peers;
+use super::timed_table::Table;
+use crate::table::{Counters, RowRef};
+use weir_rules::{Now, RowKey};
+
+/// The window leases of one node, as a holder and as an arbiter.
+#[derive(Default)]
+pub(super) struct WindowLeases {
+    serials: Serials,
+    pub(super) holdings: Table<RowRef, Holding>,
+    pub(super) ledgers: Table<RowKey, Ledger>,
+    /// Ledgers that have changed since their last allocation.
+    unallocated: BTreeSet<RowKey>,
+}
+
+impl WindowLeases {
+    /// Retransmits requests and recalls.
+    pub(super) fn handle_timeout(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+        for row in self.holdings.due(now.monotonic) {
+            self.review(peers, counters, row, Trigger::Retry, now);
+        }
+        self.unallocated.extend(self.ledgers.due(now.monotonic));
+    }
+
+    /// The members, their conditions or the arbiters may have changed.
+    pub(super) fn review_all(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+        for row in self.holdings.due(Duration::MAX) {
+            self.handle_demand(peers, counters, row, now);
+        }
+        self.unallocated.extend(self.ledgers.due(Duration::MAX));
+    }
+}

@@ -12,14 +12,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use self::rounds::Round;
-use super::claim::SAVED_FROM;
 use super::message::{PoolGrant, PoolReport};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::window::ledger::Cluster;
 use crate::lease::window::size;
-use crate::table::register::Registers;
 use entry::Entry;
 use weir_rules::{Now, UnixMillis};
 
@@ -36,17 +34,17 @@ pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PoolLedger {
     /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
-    shape: Shape,
+    pub(in crate::lease) shape: Shape,
     /// Includes the leased tokens that are not known to be spent.
-    balance: Balance,
+    pub(in crate::lease) balance: Balance,
     /// When the bucket is full, by the last level that was pushed at once.
-    pushed: UnixMillis,
+    pub(in crate::lease) pushed: UnixMillis,
     /// Sorted by node.
     entries: Vec<Entry>,
     /// The nodes with waiting requests, which are served in turn.
     queue: VecDeque<OriginIndex>,
     /// The cost of the requests that the last allocation left in the rule's queues.
-    queued: u64,
+    pub(in crate::lease) queued: u64,
     /// Another arbiter may have served this key recently.
     is_successor: bool,
     round: Option<Round>,
@@ -73,50 +71,6 @@ impl PoolLedger {
             is_successor,
             ..Self::default()
         }
-    }
-
-    pub(crate) fn shape(&self) -> Shape {
-        self.shape
-    }
-
-    /// Applies a change of a bucket at `now`.
-    pub(crate) fn resize(&mut self, shape: Shape, registers: Registers<'_>, now: UnixMillis) {
-        if self.shape != shape && shape.is_bucket() {
-            let former = std::mem::replace(&mut self.shape, shape);
-            self.balance.refill(former, self.queued, now);
-            self.balance.resize(former, shape);
-            self.save(registers, Duration::ZERO, now);
-        }
-    }
-
-    /// Reads the register of a bucket.
-    pub(crate) fn load(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        if self.shape.is_bucket() {
-            self.balance.merge(self.shape, registers.level(now));
-        }
-    }
-
-    /// Writes the register of a bucket, as [`Registers::save`] does.
-    pub(crate) fn save(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
-        if self.shape.is_bucket() {
-            registers.save(&mut self.balance, self.shape, horizon, now);
-        }
-    }
-
-    /// Returns whether peers need the level at once, and records that: it outlasts a `timeout` of this node and has fallen
-    /// significantly, or it determines their `Retry-After`.
-    pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
-        let (level, shape) = (self.balance.without_holds(), self.shape);
-        let is_empty = level.wait_for(shape, 1) > SAVED_FROM;
-        let (full_at, step) = (
-            level.full_at(shape),
-            shape.refill_time(shape.significant() * u64::from(!is_empty)),
-        );
-        let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed.max(now).plus(step);
-        if is_urgent || full_at < self.pushed {
-            self.pushed = full_at;
-        }
-        is_urgent
     }
 
     /// Another arbiter may have served this key since the last reports.

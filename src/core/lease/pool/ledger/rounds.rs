@@ -10,7 +10,7 @@ use super::entry::Entry;
 use super::{Messages, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::backoff;
+use crate::lease::peers::link::backoff;
 use crate::lease::pool::message::PoolRecall;
 use crate::lease::window::ledger::Cluster;
 

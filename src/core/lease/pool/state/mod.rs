@@ -9,12 +9,10 @@ use std::task::Waker;
 use std::time::Duration;
 
 use self::account::Account;
-use super::claim::SAVED_FROM;
 use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
 use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::window::size;
-use crate::table::register::Registers;
 use weir_rules::UnixMillis;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
@@ -67,19 +65,19 @@ pub(crate) enum Urgency {
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
-    shape: Shape,
+    pub(in crate::lease) shape: Shape,
     /// The costs of its requests are known only with their responses, so many holds are refunded.
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used: i64,
     /// The part of the final costs that no arbiter still has to learn of.
-    charged: i64,
-    refunds: Refunds,
-    spent_at: UnixMillis,
+    pub(in crate::lease) charged: i64,
+    pub(in crate::lease) refunds: Refunds,
+    pub(in crate::lease) spent_at: UnixMillis,
     /// With peers, an estimate: the arbiter's last word or the register, less the tokens taken here since.
-    balance: Balance,
+    pub(in crate::lease) balance: Balance,
     /// This node decides alone, and `balance` has the level.
-    is_owner: bool,
+    pub(in crate::lease) is_owner: bool,
     /// The slots in use on other nodes, by the arbiter's last word.
     others: u64,
     answered_at: Option<UnixMillis>,
@@ -103,56 +101,7 @@ impl Pool {
         self.resize(shape);
     }
 
-    /// Refills the bucket until `then`, which may be a while ago.
-    pub(crate) fn refill_until(&mut self, then: UnixMillis) {
-        self.balance.refill_until(self.shape, self.queued_cost(), then);
-    }
-
-    /// Reads the register of a bucket, unless this node has a more recent level.
-    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
-        let is_current = if sharing.is_shared() {
-            self.knows_level(sharing, now)
-        } else {
-            self.is_owner
-        };
-        self.is_owner = !sharing.is_shared();
-        if !is_current && self.shape.is_bucket() {
-            self.balance.keep_holds(self.shape, self.refunds.pending);
-            self.merge(registers, now);
-        }
-    }
-
-    pub(crate) fn merge(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        if self.shape.is_bucket() {
-            self.refill_until(now);
-            self.balance.merge(self.shape, registers.level(now));
-        }
-    }
-
-    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
-    pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        if self.is_owner && self.shape.is_bucket() {
-            self.charged = self.spent();
-            registers.save(&mut self.balance, self.shape, SAVED_FROM, now);
-        }
-    }
-
-    /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
-    pub(crate) fn convert(&mut self, registers: Registers<'_>, [from, to]: [Shape; 2], now: UnixMillis) {
-        self.update(if self.is_owner { self.shape } else { from }, now);
-        self.load(registers, Sharing::default(), now);
-        self.resize(to);
-        self.save(registers, now);
-    }
-
-    /// Records the level as far as this node knows it, before the bucket moves to another ID.
-    pub(crate) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
-        self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
-        self.merge(registers, now);
-        registers.save(&mut self.balance, self.shape, Duration::ZERO, now);
-    }
-
-    fn queued_cost(&self) -> u64 {
+    pub(in crate::lease) fn queued_cost(&self) -> u64 {
         self.waiters.cost() * u64::from(self.waiters.queued() > 0)
     }
 
@@ -189,13 +138,13 @@ impl Pool {
     }
 
     /// Returns whether the level of the bucket is recent enough to deny by.
-    fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(in crate::lease) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
         let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < ANSWER_LASTS + sharing.round_trip;
         !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
     }
 
     /// Returns the final costs of this node.
-    fn spent(&self) -> i64 {
+    pub(in crate::lease) fn spent(&self) -> i64 {
         self.used.wrapping_sub(self.refunds.pending.cast_signed())
     }
 
@@ -369,20 +318,6 @@ impl Pool {
     /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
     pub(crate) fn retry_after(&self, cost: u64) -> Duration {
         self.balance.wait_for(self.shape, self.waiters.cost() + cost)
-    }
-
-    /// Returns whether the bucket has `cost` tokens apart from its holds.
-    pub(crate) fn fits_without_holds(&self, cost: u64) -> bool {
-        self.balance.without_holds().tokens(self.shape) >= cost
-    }
-
-    /// Dates the next report's costs, so that the arbiter does not count them as refilled.
-    pub(crate) fn note_cost(&mut self, now: UnixMillis) {
-        self.spent_at = self.spent_at.max(now);
-    }
-
-    pub(crate) fn full_at(&self) -> UnixMillis {
-        self.balance.full_at(self.shape)
     }
 
     pub(crate) fn shape(&self) -> Shape {

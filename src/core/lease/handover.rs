@@ -3,7 +3,7 @@
 //! A ledger is valid only while its node is the one arbiter of the key. A node therefore drops the ledgers of the keys that
 //! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
 
-use super::stall::{GossipStatus, Reaction};
+use super::peers::stall::{GossipStatus, Reaction};
 use crate::bounded::transfer::Known;
 use crate::gossip::codec::Condition;
 use crate::gossip::rows::origin::OWN;
@@ -30,7 +30,7 @@ impl Leases {
             self.health.last_lag = Some(now.wall);
         }
         // All peers then replace a departing node at once, and none waits for it.
-        let condition = if self.is_leaving {
+        let condition = if self.pools.is_leaving {
             Condition::Lagging
         } else {
             condition
@@ -38,7 +38,7 @@ impl Leases {
         let has_changed = self.peers.set_condition(condition, known.origins, now);
         if has_changed && self.peers.is_lagging() {
             // Arbiters now write off the unused leases of this node.
-            self.void_accounts(known.counters);
+            self.windows.void_accounts(known.counters);
             self.are_counts_due = true;
         }
         self.needs_review |= has_changed;
@@ -68,10 +68,10 @@ impl Leases {
     fn give_up_leases(&mut self, counters: &Counters, now: Now) {
         self.health.stalls += 1;
         self.health.last_stall = Some(now.wall);
-        self.void_accounts(counters);
+        self.windows.void_accounts(counters);
         self.peers.announce_change(now);
-        self.ledgers.retain(|_| false);
-        self.give_up_pools(counters, now);
+        self.windows.ledgers.retain(|_| false);
+        self.pools.give_up(counters, now);
         self.needs_review = true;
     }
 
@@ -88,7 +88,9 @@ impl Leases {
         self.are_counts_due |= is_handover;
         self.handovers += u64::from(is_handover);
         self.arbiters.clone_from(arbiters);
-        self.ledgers.retain(|row| self.peers.arbiter(row.key) == OWN);
+        self.windows
+            .ledgers
+            .retain(|row| self.peers.arbiter(row.key) == OWN);
         true
     }
 }

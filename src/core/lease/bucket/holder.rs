@@ -1,0 +1,73 @@
+//! The level of a token bucket on one node: its refill, and its copy in the replicated register. Pure.
+
+use std::time::Duration;
+
+use super::balance::{SAVED_FROM, Shape};
+use crate::lease::pool::{Pool, Sharing};
+use crate::table::register::Registers;
+use weir_rules::UnixMillis;
+
+impl Pool {
+    /// Refills the bucket until `then`, which may be a while ago.
+    pub(crate) fn refill_until(&mut self, then: UnixMillis) {
+        self.balance.refill_until(self.shape, self.queued_cost(), then);
+    }
+
+    /// Reads the register of a bucket, unless this node has a more recent level.
+    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
+        let is_current = if sharing.is_shared() {
+            self.knows_level(sharing, now)
+        } else {
+            self.is_owner
+        };
+        self.is_owner = !sharing.is_shared();
+        if !is_current && self.shape.is_bucket() {
+            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.merge(registers, now);
+        }
+    }
+
+    pub(crate) fn merge(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape.is_bucket() {
+            self.refill_until(now);
+            self.balance.merge(self.shape, registers.level(now));
+        }
+    }
+
+    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
+    pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.is_owner && self.shape.is_bucket() {
+            self.charged = self.spent();
+            registers.save(&mut self.balance, self.shape, SAVED_FROM, now);
+        }
+    }
+
+    /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
+    pub(crate) fn convert(&mut self, registers: Registers<'_>, [from, to]: [Shape; 2], now: UnixMillis) {
+        self.update(if self.is_owner { self.shape } else { from }, now);
+        self.load(registers, Sharing::default(), now);
+        self.resize(to);
+        self.save(registers, now);
+    }
+
+    /// Records the level as far as this node knows it, before the bucket moves to another ID.
+    pub(crate) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
+        self.merge(registers, now);
+        registers.save(&mut self.balance, self.shape, Duration::ZERO, now);
+    }
+
+    /// Returns whether the bucket has `cost` tokens apart from its holds.
+    pub(crate) fn fits_without_holds(&self, cost: u64) -> bool {
+        self.balance.without_holds().tokens(self.shape) >= cost
+    }
+
+    /// Dates the next report's costs, so that the arbiter does not count them as refilled.
+    pub(crate) fn note_cost(&mut self, now: UnixMillis) {
+        self.spent_at = self.spent_at.max(now);
+    }
+
+    pub(crate) fn full_at(&self) -> UnixMillis {
+        self.balance.full_at(self.shape)
+    }
+}

@@ -1,0 +1,76 @@
+//! This node as the arbiter of window limits: applies reports and counts to its ledgers, and sends their grants.
+
+use std::time::Duration;
+
+use super::WindowLeases;
+use super::ledger::Ledger;
+use crate::bounded::transfer::Known;
+use crate::gossip::codec::{LeaseMessage, LeaseReport};
+use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::origin::{INHERITED, OWN};
+use crate::gossip::rows::row::RowState;
+use crate::lease::peers::peer_set::Peers;
+use crate::table::Counters;
+use weir_rules::{Now, RowKey};
+
+/// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
+const LEDGER_IDLE: Duration = Duration::from_secs(2);
+/// Above this many ledgers (about 25 MB), idle ones are dropped after one timeout instead.
+const LEDGERS_MAX: usize = 1 << 16;
+
+impl WindowLeases {
+    pub(crate) fn handle_report(
+        &mut self,
+        peers: &Peers,
+        counters: &Counters,
+        from: OriginIndex,
+        key: RowKey,
+        report: LeaseReport,
+        now: Now,
+    ) {
+        // As many ledgers as rows: beyond that the requests time out, and their node reports it.
+        let has_room = self.ledgers.len() < LEDGERS_MAX.max(counters.capacity() as usize);
+        let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
+        if is_wanted && !peers.has_declined(key.key) {
+            let ledger = self.ledgers.touch(key, now.monotonic, Ledger::default);
+            ledger.handle_report(from, report, peers.timeout(), now.monotonic);
+            self.unallocated.insert(key);
+        }
+    }
+
+    /// Allocates the ledgers that have changed.
+    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, known: Known<'_>, now: Now) {
+        while let Some(key) = self.unallocated.pop_first() {
+            self.allocate(peers, known, key, now);
+        }
+    }
+
+    fn allocate(&mut self, peers: &mut Peers, known: Known<'_>, key: RowKey, now: Now) {
+        let Some(ledger) = self.ledgers.get_mut(&key) else {
+            return;
+        };
+        if let Some(row) = known.counters.find(&key) {
+            ledger.merge_count(OWN, known.counters.view(row).map_or(0, |view| view.own));
+            for peer in known.rows.get(row).map_or(&[][..], RowState::peers) {
+                ledger.merge_count(peer.origin(), peer.count());
+            }
+        }
+        ledger.merge_count(INHERITED, known.inherited(&key));
+        let cluster = peers.cluster();
+        let mut grants = Vec::new();
+        ledger.allocate(cluster, now.monotonic, &mut grants);
+        let timer = ledger.poll_timeout();
+        self.ledgers.set_timer(key, timer);
+        for (node, grant) in grants {
+            peers.send(node, key, LeaseMessage::Grant(grant));
+        }
+    }
+
+    pub(crate) fn drop_idle_ledgers(&mut self, timeout: Duration, now: Now) {
+        let cutoff = |ledgers| {
+            now.monotonic
+                .saturating_sub(timeout + LEDGER_IDLE * u32::from(ledgers <= LEDGERS_MAX))
+        };
+        while self.ledgers.pop_idle(cutoff(self.ledgers.len())).is_some() {}
+    }
+}
