@@ -34,8 +34,8 @@ use crate::table::{Counters, RowRef, RowView};
 use peers::arbiters::Arbiters;
 use peers::peer_set::Peers;
 use peers::stall::StallDetector;
-use pool::PoolKey;
 use pool::arbiter::PoolLeases;
+use pool::key::PoolKey;
 use weir_rules::{Now, RowKey};
 use window::WindowLeases;
 

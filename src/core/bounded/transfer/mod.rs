@@ -9,7 +9,9 @@
 //! `requester` (asks for tokens), `donor` and `account` (grants them). This file applies the results to the counter table.
 
 mod account;
+mod donor;
 mod holdings;
+mod requester;
 mod row_transfers;
 #[cfg(test)]
 mod tests;
@@ -33,21 +35,6 @@ use crate::replica::ReplicaId;
 use crate::table::tokens::Short;
 use crate::table::{Counters, RowRef, RowView};
 use weir_rules::{Now, RowKey, UnixMillis};
-
-/// A replica without a share of a window that has just begun first waits so long for its own: the roster decides
-/// when the window starts, and until then others' rights are not needed.
-const OWN_SHARE_PATIENCE: Duration = Duration::from_millis(10);
-
-/// So long a denied request counts as one that rights are looked for, whether it waits or comes again.
-const WANT_LASTS: Duration = Duration::from_millis(100);
-
-/// Rights on their way from one peer to another are with neither of them. That all are empty has to stand for so
-/// long, some round trips of one data centre, where a request wants several hits: parts of them may be anywhere. A
-/// single right is soon spent where it went.
-const EMPTY_STANDS: Duration = Duration::from_millis(5);
-
-/// Rows that look again in one go, so that frames from peers are not kept waiting.
-const RETRIES_MAX: usize = 1 << 12;
 
 /// Totals of transfers since start, and what is under way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,23 +68,6 @@ impl Known<'_> {
         let replicated = state.map_or(0, |state| state.peers_sum());
         self.counters.peers_of(key).saturating_sub(replicated)
     }
-}
-
-/// Why a row is looked at.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
-    /// It admitted something: it asks before it runs dry.
-    Ahead,
-    /// Somebody wants more than there is.
-    Need,
-}
-
-/// A peer that may be asked.
-struct Candidate {
-    index: OriginIndex,
-    hash: u64,
-    /// What it may have left by all that was heard of it.
-    believed: u64,
 }
 
 /// The transfers of all rows.
@@ -290,299 +260,6 @@ impl Transfers {
         }
     }
 
-    /// Membership changed: what was certain may not be any more, and what was not may be.
-    pub(crate) fn review_certainty(&mut self, known: Known<'_>, now: Now) {
-        let live: SmallVec<[u64; 16]> = known.origins.live().map(|(_, origin)| origin.hash()).collect();
-        let is_concerned = |_: &RowRef, transfers: &RowTransfers| {
-            if transfers.is_exhausted() {
-                !transfers.are_empty(live.iter().copied())
-            } else {
-                transfers.retry_at().is_some()
-            }
-        };
-        for row in self.rows_where(is_concerned) {
-            self.reopen(known, row);
-            self.look_for_rights(known, row, Purpose::Need, now);
-        }
-    }
-
-    /// A bounded row has admitted hits: asks for more where it runs low.
-    pub(crate) fn look_ahead(&mut self, known: Known<'_>, row: RowRef, view: &RowView, now: Now) {
-        let low = view
-            .limit
-            .map_or(0, |limit| Rights::<u64>::low_water(batch(known, limit)));
-        if view.rights() >= low || !self.may_ask(known) {
-            return;
-        }
-        let transfers = self.rows.entry(row).or_default();
-        if transfers.admitted_since(view.own) {
-            self.look_for_rights(known, row, Purpose::Ahead, now);
-        }
-    }
-
-    /// A request found too few rights of a row.
-    pub(crate) fn note_wanted(&mut self, short: Short, now: Now) {
-        let transfers = self.rows.entry(short.row).or_default();
-        transfers.want(short.hits, now.monotonic + WANT_LASTS);
-    }
-
-    /// Looks for rights of a row of which more are wanted than there are.
-    pub(crate) fn look_for_wanted(&mut self, known: Known<'_>, row: RowRef, now: Now) {
-        self.look_for_rights(known, row, Purpose::Need, now);
-    }
-
-    /// Repeats what was not answered, where somebody still waits; where all were empty a while ago, the next who
-    /// wants rights has them asked once more.
-    pub(crate) fn retry(&mut self, known: Known<'_>, now: Now) {
-        for _ in 0..RETRIES_MAX {
-            let first = self.retries.first().copied();
-            let Some((_, row)) = first.filter(|(at, _)| *at <= now.monotonic) else {
-                return;
-            };
-            self.schedule(row, None);
-            self.reopen(known, row);
-            self.look_for_rights(known, row, Purpose::Need, now);
-        }
-    }
-
-    /// What a peer answered.
-    pub(crate) fn handle_answer(
-        &mut self,
-        known: Known<'_>,
-        peer: OriginIndex,
-        key: &RowKey,
-        answer: Answer,
-        now: Now,
-    ) {
-        let Some(peer) = known.origins.get(peer) else {
-            return;
-        };
-        let Some(row) = known.counters.find(key) else {
-            return;
-        };
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        let gained = transfers.handle_answer(peer.hash(), answer, now.monotonic);
-        self.stats.received += gained;
-        self.stats.answers_empty += u64::from(answer.empty);
-        if gained > 0 || !answer.empty {
-            self.reopen(known, row);
-        }
-        self.look_for_rights(known, row, Purpose::Need, now);
-    }
-
-    /// Asks for what `row` lacks, and denies those who wait once it is certain that nobody has it.
-    pub(super) fn look_for_rights(&mut self, known: Known<'_>, row: RowRef, purpose: Purpose, now: Now) {
-        let view = known.counters.view(row).filter(|view| view.bounded);
-        let Some((view, limit)) = view.and_then(|view| Some((view, view.limit?))) else {
-            return self.schedule(row, None);
-        };
-        let window = view.key.window;
-        if window.end <= now.wall {
-            return;
-        }
-        let left = self.raise(known, row, &view);
-        if !self.holdings.exist() {
-            return;
-        }
-        let waiting = known.counters.waiting().largest(row);
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        let need = transfers.need(waiting, left, now.monotonic);
-        let lacks = need > left;
-        if !lacks && purpose == Purpose::Need {
-            return self.schedule(row, None);
-        }
-        let own_share_by = window.start.plus(OWN_SHARE_PATIENCE);
-        if self.holdings.may_grow(window.start, now) && now.wall < own_share_by {
-            return self.schedule(row, Some(now.monotonic + own_share_by.since(now.wall)));
-        }
-        if self.may_ask(known) {
-            let batch = batch(known, limit);
-            let search = Search {
-                left,
-                need,
-                waiting,
-                low_water: match purpose {
-                    Purpose::Ahead => Rights::<u64>::low_water(batch),
-                    Purpose::Need => 0,
-                },
-                batch,
-            };
-            self.ask_peers(known, row, &view, &search, now);
-        }
-        if lacks {
-            self.deny_or_retry(known, row, window.start, need, now);
-        }
-    }
-
-    fn ask_peers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, search: &Search, now: Now) {
-        let candidates = self.candidates(known, row, view, search.batch);
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        let peers = candidates.iter().map(|peer| (peer.hash, peer.believed));
-        for (hash, mut ask) in transfers.poll_asks(search, peers, now.monotonic) {
-            (ask.target, ask.need) = (ask.target.min(COUNT_MAX), ask.need.min(COUNT_MAX));
-            if let Some(peer) = candidates.iter().find(|peer| peer.hash == hash) {
-                self.stats.asks += 1;
-                self.tell(peer.index, view.key, TransferKind::Ask(ask));
-            }
-        }
-    }
-
-    /// The live peers, and what each may have left: the share that this replica would give it (a `batch` where it
-    /// has none to go by), and its grants, less what it is known to have consumed.
-    fn candidates(
-        &self,
-        known: Known<'_>,
-        row: RowRef,
-        view: &RowView,
-        batch: u64,
-    ) -> SmallVec<[Candidate; 16]> {
-        let transfers = self.rows.get(&row);
-        let state = known.rows.get(row);
-        let candidate = |(index, origin): (OriginIndex, &Origin)| {
-            let share = view
-                .limit
-                .and_then(|limit| self.holdings.estimate(origin.id(), limit, view));
-            let granted = transfers.map_or(0, |transfers| transfers.granted_to(origin.hash()));
-            let consumed = state
-                .and_then(|state| state.peer(index))
-                .map_or(0, |peer| peer.count());
-            let all = share.unwrap_or(batch).saturating_add(granted);
-            Candidate {
-                index,
-                hash: origin.hash(),
-                believed: all.saturating_sub(consumed),
-            }
-        };
-        known.origins.live().map(candidate).collect()
-    }
-
-    /// Rights are lacking, and whoever could be asked was: those who wait are denied if nobody has any, and else
-    /// the row looks again when the next ask is overdue. Of what was certain once it is certain for a while only.
-    fn deny_or_retry(&mut self, known: Known<'_>, row: RowRef, start: UnixMillis, need: u64, now: Now) {
-        let may_ask = self.may_ask(known);
-        let may_grow = self.holdings.may_grow(start, now);
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        let are_empty = transfers.are_empty(known.origins.live().map(|(_, origin)| origin.hash()));
-        if let Some(stands_at) = transfers.stands_empty(
-            are_empty,
-            now.monotonic,
-            EMPTY_STANDS.max(known.counters.round_trip()),
-        ) && need > 1
-            && may_ask
-            && !transfers.is_exhausted()
-            && stands_at > now.monotonic
-        {
-            return self.schedule(row, Some(stands_at));
-        }
-        let retry = transfers.next_ask_at(now.monotonic);
-        if may_grow || may_ask && !are_empty {
-            return self.schedule(row, retry);
-        }
-        if are_empty && transfers.close() {
-            self.stats.exhausted += 1;
-            self.show_peers(known, row);
-        }
-        self.schedule(row, retry.filter(|_| may_ask));
-        known.counters.waiting().exhausted(row);
-    }
-
-    /// Whether peers can be asked at all.
-    fn may_ask(&self, known: Known<'_>) -> bool {
-        self.are_open() && !self.leaving && known.origins.has_peers()
-    }
-
-    /// Answers `asker`. What is granted was deducted before this returns.
-    pub(crate) fn handle_ask(
-        &mut self,
-        known: Known<'_>,
-        asker: OriginIndex,
-        row: RowRef,
-        ask: Ask,
-        now: Now,
-    ) -> Answer {
-        let view = known.counters.view(row).filter(|view| view.bounded);
-        let Some((view, asker)) = view.zip(known.origins.get(asker)) else {
-            return nothing(true);
-        };
-        self.raise(known, row, &view);
-        let answer = self.grant(known, asker, row, &view, ask);
-        // Windows that were not decided in time have no rights to give, and are soon decided.
-        let may_grow = self.holdings.may_grow(view.key.window.start, now);
-        let empty = answer.empty && (self.leaving || !may_grow);
-        if let Some(transfers) = self.rows.get_mut(&row) {
-            transfers.note_told(asker.hash(), empty);
-        }
-        Answer { empty, ..answer }
-    }
-
-    fn grant(&mut self, known: Known<'_>, asker: &Origin, row: RowRef, view: &RowView, ask: Ask) -> Answer {
-        if !self.holdings.exist() {
-            return nothing(true);
-        }
-        let transfers = self.rows.entry(row).or_default();
-        let before = transfers.given_to(asker.hash());
-        if self.leaving || !transfers.may_grant_to(asker.hash()) {
-            return Answer {
-                granted: before,
-                empty: true,
-            };
-        }
-        let asker_first = goes_first(asker.id(), known.origins.me(), view);
-        let waiting = known.counters.waiting().largest(row);
-        let mut account = RowAccount {
-            counters: known.counters,
-            row,
-        };
-        let answer = transfers.handle_ask((asker.hash(), ask), asker_first, waiting, &mut account);
-        if answer.granted > before {
-            self.stats.granted += answer.granted - before;
-            self.show_peers(known, row);
-        }
-        answer
-    }
-
-    /// Tells those who were told that there is nothing here that there is now: `left`. Where that is too little for
-    /// a request that waits here, only those to whom this replica would yield it.
-    pub(super) fn tell_askers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, left: u64) {
-        if self.leaving || !self.holdings.exist() {
-            return;
-        }
-        let largest = known.counters.waiting().largest(row);
-        if left == 0 || left == largest {
-            return;
-        }
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        let live = |asker| {
-            let mut live = known.origins.live();
-            live.find(|(_, origin)| origin.hash() == asker)
-        };
-        let mut told: SmallVec<[(OriginIndex, u64); 2]> = SmallVec::new();
-        for asker in transfers.take_told_empty(|asker| live(asker).is_some()) {
-            let Some((peer, origin)) = live(asker) else {
-                continue;
-            };
-            if left < largest && !goes_first(origin.id(), known.origins.me(), view) {
-                transfers.note_told(asker, true);
-                continue;
-            }
-            told.push((peer, transfers.given_to(asker)));
-        }
-        for (peer, granted) in told {
-            let empty = false;
-            self.tell(peer, view.key, TransferKind::Answer(Answer { granted, empty }));
-        }
-    }
-
     /// Has `peer` told something of a row, with all else that it is told.
     pub(crate) fn tell(&mut self, peer: OriginIndex, key: RowKey, kind: TransferKind) {
         let outgoing = self.outgoing.entry(peer).or_default();
@@ -701,32 +378,9 @@ impl Transfers {
         rows.sort_unstable();
         rows
     }
-
-    fn schedule(&mut self, row: RowRef, at: Option<Duration>) {
-        let Some(transfers) = self.rows.get_mut(&row) else {
-            return;
-        };
-        if let Some(former) = transfers.set_retry(at) {
-            self.retries.remove(&(former, row));
-        }
-        if let Some(at) = at {
-            self.retries.insert((at, row));
-        }
-    }
 }
 
 /// The answer of one that has nothing to give: never, if it is `empty`.
 pub(crate) fn nothing(empty: bool) -> Answer {
     Answer { granted: 0, empty }
-}
-
-/// How much an ask is for where nobody needs more: an even part of the limit.
-fn batch(known: Known<'_>, limit: u64) -> u64 {
-    (limit / u64::from(known.origins.replicas())).max(1)
-}
-
-/// Of two that both lack rights of a row, whether it is `asker` that gets what the other has.
-fn goes_first(asker: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
-    let rank = |id| (priority(id, view.key.key, view.key.window), id);
-    rank(asker) > rank(me)
 }

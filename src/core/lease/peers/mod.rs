@@ -7,6 +7,7 @@
 //! - `stall`, `heartbeat`: stall detection on the gossip thread and on request threads.
 
 pub(super) mod arbiters;
+pub(super) mod cluster;
 pub(crate) mod heartbeat;
 pub(super) mod link;
 pub(super) mod peer_set;

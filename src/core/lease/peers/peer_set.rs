@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
+use super::cluster::Cluster;
 use super::link::{Link, retry_interval};
 use crate::gossip::codec::{Condition, Layout, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{OWN, Origin, Origins};
 use crate::gossip::send::outbox::{LeaseBatch, Outbox};
 use crate::gossip::send::pacer::Pacer;
-use crate::lease::window::ledger::Cluster;
 use crate::lease::window::size::peer_timeout;
 use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
 

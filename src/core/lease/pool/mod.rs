@@ -12,6 +12,7 @@
 pub(super) mod arbiter;
 mod claim;
 mod holder;
+pub(crate) mod key;
 pub(super) mod ledger;
 mod message;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use crate::table::Counters;
 use crate::table::register::Registers;
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;
+use key::PoolKey;
 use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
 pub use self::claim::Permit;
@@ -46,13 +48,6 @@ const POOLS_PER_SHARD_MIN: usize = 1 << 10;
 /// Old pools that each new one checks for removal: normally, and in a full shard.
 const SWEPT_PER_INSERT: usize = 2;
 const SWEPT_WHEN_FULL: usize = 32;
-
-/// One key of one limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct PoolKey {
-    pub(crate) rule: RuleId,
-    pub(crate) key: KeyHash,
-}
 
 /// The parameters of the pools of one limit.
 #[derive(Clone, Copy)]

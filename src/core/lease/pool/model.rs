@@ -14,7 +14,7 @@ use crate::bounded::model::{holds, violates};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::Shape;
-use crate::lease::window::ledger::Cluster;
+use crate::lease::peers::cluster::Cluster;
 use weir_rules::{Now, UnixMillis};
 
 const WITHIN_CAPACITY: &str = "the slots in use or the tokens spent stay within the capacity";

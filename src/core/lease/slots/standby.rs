@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::pool::{PoolKey, PoolReport};
+use crate::lease::pool::PoolReport;
+use crate::lease::pool::key::PoolKey;
 
 /// The slots beyond the implicit lease that peers have reported to this node as their standby.
 #[derive(Default)]

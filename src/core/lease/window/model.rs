@@ -9,12 +9,13 @@ use std::time::Duration;
 use stateright::{Model, Property};
 
 use super::account::{Account, Serials, Usage};
-use super::ledger::{Cluster, Ledger};
+use super::ledger::Ledger;
 use super::size;
 use crate::bounded::model::{holds, violates};
 use crate::decide::Demand;
 use crate::gossip::codec::{LeaseMessage, Verdict};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::peers::cluster::Cluster;
 
 const NODES: usize = 3;
 const WITHIN_BOUND: &str = "the admitted hits and the unused leases stay within the bound";

@@ -3,6 +3,8 @@
 //! Pure. Every node publishes all that it knows, so a change outlives the node that it was made on.
 //! `encoding` has the published text.
 
+mod encoding;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,10 +22,7 @@ use weir_rules::{UnixMillis, WindowLimit, Windows};
 pub(super) const CHANGES_MAX: usize = 32;
 /// Longest name of a rule that can be changed, in bytes.
 pub(super) const NAME_BYTES_MAX: usize = 256;
-/// Longest published text that is read: twice what the bounds above can come to.
-const TEXT_BYTES_MAX: usize = 32 << 10;
-/// Most windows of a rule, as the configuration has it.
-const WINDOWS_MAX: usize = 12;
+
 /// Nodes up to 0.4.0 do not adopt a removal that is older.
 const TAKEN_BACK: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All releases
@@ -67,19 +66,6 @@ pub enum ChangeError {
          configuration instead"
     )]
     LongName,
-}
-
-/// One change as it is published. Further fields of later versions are ignored.
-#[derive(Serialize, Deserialize)]
-struct Written {
-    rule: String,
-    version: u64,
-    windows: Option<Vec<String>>,
-    from: Option<u64>,
-    at: u64,
-    by: NodeId,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    until: Option<u64>,
 }
 
 impl LimitChange {
@@ -293,65 +279,6 @@ impl LimitChanges {
             (rule.clone(), amendment)
         };
         self.0.iter().map(amendment).collect()
-    }
-
-    /// As it is published.
-    #[must_use]
-    pub fn to_text(&self) -> String {
-        let written = self.0.iter().map(|(rule, change)| Written {
-            rule: rule.clone(),
-            version: change.version,
-            windows: change
-                .windows
-                .as_ref()
-                .map(|windows| windows.iter().map(WindowLimit::to_string).collect()),
-            from: change.from.map(|from| from.0),
-            at: change.at.0,
-            by: change.by.clone(),
-            until: change.until.map(|until| until.0),
-        });
-        serde_json::to_string(&written.collect::<Vec<_>>()).expect("texts and numbers are JSON")
-    }
-
-    /// Reads back what [`LimitChanges::to_text`] wrote. A change that this version does not understand is left out.
-    ///
-    /// # Errors
-    /// It is too long, or no list of changes.
-    pub fn from_text(text: &str) -> Result<Self, String> {
-        if text.len() > TEXT_BYTES_MAX {
-            return Err(format!(
-                "limit overrides of {} bytes exceed the maximum size",
-                text.len()
-            ));
-        }
-        let written: Vec<serde_json::Value> =
-            serde_json::from_str(text).map_err(|error| error.to_string())?;
-        let changes = written.into_iter().take(CHANGES_MAX);
-        let changes = changes.filter_map(|written| serde_json::from_value(written).ok());
-        Ok(Self(changes.filter_map(Written::read).collect()))
-    }
-}
-
-impl Written {
-    fn read(self) -> Option<(String, LimitChange)> {
-        let read = |texts: Vec<String>| -> Option<Windows> {
-            let is_some = (1..=WINDOWS_MAX).contains(&texts.len());
-            is_some.then(|| texts.iter().map(|text| text.parse().ok()).collect())?
-        };
-        let windows = match self.windows {
-            Some(texts) => Some(read(texts)?),
-            None => None,
-        };
-        let is_bounded = self.rule.len() <= NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
-        let change = LimitChange {
-            version: self.version,
-            windows,
-            from: self.from.map(UnixMillis),
-            at: UnixMillis(self.at),
-            by: self.by,
-            until: self.until.map(UnixMillis),
-        };
-        is_bounded.then_some((self.rule, change))
     }
 }
 

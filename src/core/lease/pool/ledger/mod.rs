@@ -16,7 +16,7 @@ use super::message::{PoolGrant, PoolReport};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, Shape};
-use crate::lease::window::ledger::Cluster;
+use crate::lease::peers::cluster::Cluster;
 use crate::lease::window::size;
 use entry::Entry;
 use weir_rules::{Now, UnixMillis};

@@ -10,9 +10,9 @@ use super::entry::Entry;
 use super::{Messages, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::peers::cluster::Cluster;
 use crate::lease::peers::link::backoff;
 use crate::lease::pool::message::PoolRecall;
-use crate::lease::window::ledger::Cluster;
 
 /// Bounds the messages that a flood of denied requests causes on a fast network.
 const ROUND_INTERVAL: Duration = Duration::from_millis(4);

@@ -4,9 +4,9 @@ use super::{PoolCluster, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::Shape;
+use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::message::PoolGrant;
 use crate::lease::pool::state::{Pool, Sharing};
-use crate::lease::window::ledger::Cluster;
 use weir_rules::{Now, UnixMillis};
 
 const HOLDER: OriginIndex = OriginIndex(1);

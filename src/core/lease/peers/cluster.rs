@@ -1,0 +1,33 @@
+//! TODO: the job of this module.
+
+use crate::gossip::log::version_log::OriginIndex;
+use crdts::CmRDT;
+use std::time::Duration;
+
+/// The cluster as the arbiter sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct Cluster<'a> {
+    /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
+    pub(crate) reachable: &'a [OriginIndex],
+    /// Those of them that answer late. No request waits for them, so their unused leases are written off too.
+    pub(crate) lagging: &'a [OriginIndex],
+    /// The number of nodes from which the implicit leases follow, reachable or not.
+    pub(crate) nodes: u64,
+    /// The longest that a reachable node takes to answer.
+    pub(crate) timeout: Duration,
+    /// The time after which a recall is sent again.
+    pub(crate) retry_interval: Duration,
+}
+
+impl Cluster<'_> {
+    /// Returns whether requests wait for the answers of `node`.
+    pub(crate) fn is_prompt(self, node: OriginIndex) -> bool {
+        self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
+    }
+
+    /// Returns the nodes that requests wait for.
+    pub(crate) fn prompt(self) -> impl Iterator<Item = OriginIndex> {
+        let reachable = self.reachable.iter().copied();
+        reachable.filter(move |node| !self.lagging.contains(node))
+    }
+}

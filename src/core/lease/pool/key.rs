@@ -1,0 +1,10 @@
+//! TODO: the job of this module.
+
+use weir_rules::{KeyHash, RuleId};
+
+/// One key of one limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct PoolKey {
+    pub(crate) rule: RuleId,
+    pub(crate) key: KeyHash,
+}

@@ -1,0 +1,87 @@
+//! TODO: the job of this module.
+
+use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, NAME_BYTES_MAX};
+use crate::membership::mode::ModeVersion;
+use crate::replica::NodeId;
+use serde::{Deserialize, Serialize};
+use weir_rules::{UnixMillis, WindowLimit, Windows};
+
+/// Longest published text that is read: twice what the bounds above can come to.
+const TEXT_BYTES_MAX: usize = 32 << 10;
+
+/// Most windows of a rule, as the configuration has it.
+const WINDOWS_MAX: usize = 12;
+
+/// One change as it is published. Further fields of later versions are ignored.
+#[derive(Serialize, Deserialize)]
+struct Written {
+    rule: String,
+    version: u64,
+    windows: Option<Vec<String>>,
+    from: Option<u64>,
+    at: u64,
+    by: NodeId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    until: Option<u64>,
+}
+
+impl LimitChanges {
+    /// As it is published.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let written = self.0.iter().map(|(rule, change)| Written {
+            rule: rule.clone(),
+            version: change.version,
+            windows: change
+                .windows
+                .as_ref()
+                .map(|windows| windows.iter().map(WindowLimit::to_string).collect()),
+            from: change.from.map(|from| from.0),
+            at: change.at.0,
+            by: change.by.clone(),
+            until: change.until.map(|until| until.0),
+        });
+        serde_json::to_string(&written.collect::<Vec<_>>()).expect("texts and numbers are JSON")
+    }
+
+    /// Reads back what [`LimitChanges::to_text`] wrote. A change that this version does not understand is left out.
+    ///
+    /// # Errors
+    /// It is too long, or no list of changes.
+    pub fn from_text(text: &str) -> Result<Self, String> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(format!(
+                "limit overrides of {} bytes exceed the maximum size",
+                text.len()
+            ));
+        }
+        let written: Vec<serde_json::Value> =
+            serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let changes = written.into_iter().take(CHANGES_MAX);
+        let changes = changes.filter_map(|written| serde_json::from_value(written).ok());
+        Ok(Self(changes.filter_map(Written::read).collect()))
+    }
+}
+
+impl Written {
+    fn read(self) -> Option<(String, LimitChange)> {
+        let read = |texts: Vec<String>| -> Option<Windows> {
+            let is_some = (1..=WINDOWS_MAX).contains(&texts.len());
+            is_some.then(|| texts.iter().map(|text| text.parse().ok()).collect())?
+        };
+        let windows = match self.windows {
+            Some(texts) => Some(read(texts)?),
+            None => None,
+        };
+        let is_bounded = self.rule.len() <= NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
+        let change = LimitChange {
+            version: self.version,
+            windows,
+            from: self.from.map(UnixMillis),
+            at: UnixMillis(self.at),
+            by: self.by,
+            until: self.until.map(UnixMillis),
+        };
+        is_bounded.then_some((self.rule, change))
+    }
+}
