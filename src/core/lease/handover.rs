@@ -4,8 +4,8 @@
 //! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
 
 use super::peers::stall::{GossipStatus, Reaction};
-use crate::bounded::transfer::Known;
 use crate::gossip::codec::Condition;
+use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::{Leases, Support};
 use crate::table::Counters;

@@ -24,9 +24,9 @@ pub(crate) mod window;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::bounded::transfer::Known;
 use crate::gossip::codec::{Condition, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;
 use crate::gossip::send::outbox::Outbox;
 use crate::replica::ReplicaId;

@@ -4,7 +4,7 @@ use crate::bounded::Account;
 use crate::table::{Counters, RowRef};
 
 /// See the module.
-pub(super) struct RowAccount<'a> {
+pub(crate) struct RowAccount<'a> {
     pub(super) counters: &'a Counters,
     pub(super) row: RowRef,
 }

@@ -8,11 +8,11 @@
 //! In reading order: `holdings` (what this replica may spend by itself), `row_transfers` (what is known of one row),
 //! `requester` (asks for tokens), `donor` and `account` (grants them). This file applies the results to the counter table.
 
-mod account;
+pub(crate) mod account;
 mod donor;
 mod holdings;
 mod requester;
-mod row_transfers;
+pub(crate) mod row_transfers;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +28,7 @@ use self::row_transfers::{RowTransfers, Search};
 use crate::bounded::{Answer, Ask, Rights, ShareTable, priority, replica_hash};
 use crate::gossip::codec::{COUNT_MAX, Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{Origin, Origins};
 use crate::gossip::rows::row::RowState;
 use crate::gossip::rows::store::RowStore;
@@ -51,23 +52,6 @@ pub struct TransferStats {
     pub rows: u64,
     /// Of them, those of which every live peer has said that it is empty.
     pub exhausted: u64,
-}
-
-/// What transfers go by: the table that requests spend from, and what is known of rows and replicas.
-#[derive(Clone, Copy)]
-pub(crate) struct Known<'a> {
-    pub(crate) counters: &'a Counters,
-    pub(crate) rows: &'a RowStore,
-    pub(crate) origins: &'a Origins,
-}
-
-impl Known<'_> {
-    /// Returns the hits of `key` that belong to no replica's count, because its row was evicted.
-    pub(crate) fn inherited(self, key: &RowKey) -> u64 {
-        let state = self.counters.find(key).and_then(|row| self.rows.get(row));
-        let replicated = state.map_or(0, |state| state.peers_sum());
-        self.counters.peers_of(key).saturating_sub(replicated)
-    }
 }
 
 /// The transfers of all rows.

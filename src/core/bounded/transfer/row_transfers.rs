@@ -11,7 +11,7 @@ use crate::gossip::rows::origin::OWN;
 
 /// What is left of a row here, and what is looked for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Search {
+pub(crate) struct Search {
     /// Rights left.
     pub(super) left: u64,
     /// Hits of the largest request that rights are looked for.

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::Replication;
-use crate::bounded::transfer::Known;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
 use crate::gossip::log::held::Waiting;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest::list_page;
+use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::send::compose::{Composed, Composer};
 use crate::table::{RowRef, RowView};

@@ -5,6 +5,7 @@
 //! - `store`, `arena`: all rows, and their packed storage.
 
 mod arena;
+pub(crate) mod context;
 pub(crate) mod origin;
 pub(crate) mod row;
 pub(crate) mod store;

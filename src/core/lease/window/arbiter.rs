@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::WindowLeases;
 use super::ledger::Ledger;
-use crate::bounded::transfer::Known;
 use crate::gossip::codec::{LeaseMessage, LeaseReport};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{INHERITED, OWN};
 use crate::gossip::rows::row::RowState;
 use crate::lease::peers::peer_set::Peers;
