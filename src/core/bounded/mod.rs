@@ -11,29 +11,29 @@
 //! - `escrow`: connects the roster and the handoffs of one node.
 //! - `safety_rules`: the rules that the model checks disable one at a time, to show that each is needed.
 
-mod blocked;
 pub(crate) mod escrow;
+pub(crate) mod handoff;
+mod ineligibility;
 #[cfg(test)]
 pub(crate) mod model;
 mod record;
-mod rights;
 mod roster;
 mod safety_rules;
 mod share;
 pub(crate) mod share_source;
+pub(crate) mod tokens;
 pub(crate) mod transfer;
-mod will;
 
-pub use blocked::Blocked;
-pub use escrow::Sight;
+pub use escrow::member_view::Sight;
 pub use escrow::{
     AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, WillStatus,
     grace,
 };
+pub use handoff::{Bequest, Estate, EstateError, EstateRecord, Will, heir};
+pub use ineligibility::Blocked;
 pub use record::{RecordError, RosterRecord};
-pub use rights::{Account, Answer, Ask, Rights, allowance};
 pub use roster::{MemberStatus, Roster, RosterConfig};
 pub use share::{Membership, ShareTable, priority, replica_hash};
 pub use share_source::{NoShares, Shares};
+pub use tokens::{Account, Answer, Ask, Rights, allowance};
 pub use transfer::TransferStats;
-pub use will::{Bequest, Estate, EstateError, EstateRecord, Will, heir};

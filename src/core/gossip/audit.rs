@@ -211,9 +211,10 @@ impl Excess {
 mod tests {
     use std::net::SocketAddr;
 
-    use super::super::{Replication, ReplicationConfig};
+    use super::super::ReplicationConfig;
     use super::*;
     use crate::decide::{Charge, Limiter};
+    use crate::gossip::replication::Replication;
     use crate::replica::{Generation, ReplicaId};
     use weir_rules::{Hits, Now, RowKey, Rule, Significance};
 

@@ -20,7 +20,7 @@ const SETTLED_AFTER: Duration = Duration::from_secs(5);
 /// Restored rows told at each tick: at the default tick 20,000 a second, a megabyte a second to each peer.
 const TOLD_MAX: usize = 2_000;
 
-/// See [`super::Replication::kept_rows`].
+/// See [`super::replication::Replication::kept_rows`].
 pub(crate) fn kept_rows(
     parts: Parts<'_>,
     from: u32,
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
     use crate::decide::{Charge, Limiter, Outcome};
     use crate::gossip::config::ReplicationConfig;
-    use crate::gossip::machine::Replication;
+    use crate::gossip::replication::Replication;
     use crate::replica::Generation;
     use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, Significance, SyncMode};
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::codec::Version;
-use super::log::held::HeldLogs;
+use super::log::replica_logs::HeldLogs;
 use super::log::version_log::OriginIndex;
 use super::rows::origin::{OWN, Origin, Origins};
 use super::rows::store::RowStore;

@@ -41,7 +41,7 @@ use window::WindowLeases;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use peers::heartbeat::Pulse;
-pub use pool::Permit;
+pub use pool::permit::Permit;
 pub use window::participants::Lead;
 
 /// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.

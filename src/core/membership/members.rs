@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use super::limit_changes::LimitChanges;
 use super::mode::{Announcement, ModeVersion};
-use crate::bounded::escrow::sightings::Sight;
-use crate::bounded::{EstateRecord, RosterRecord};
+use crate::bounded::RosterRecord;
+use crate::bounded::escrow::member_view::Sight;
+use crate::bounded::handoff::EstateRecord;
 use crate::replica::{NodeId, ReplicaId};
 use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 

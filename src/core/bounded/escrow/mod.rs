@@ -5,8 +5,8 @@
 //! who takes a share is the roster's rule, who inherits is the estate's. What it adds is when each is asked,
 //! and that a window whose members do not all decide it as bounded has no shares.
 
+pub(crate) mod member_view;
 mod modes;
-pub(crate) mod sightings;
 mod status;
 
 #[cfg(test)]
@@ -18,18 +18,18 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::blocked::Blocked;
+use super::handoff::{Estate, EstateError, EstateRecord};
+use super::ineligibility::Blocked;
 use super::record::RosterRecord;
 use super::roster::{Roster, RosterConfig};
 use super::share::ShareTable;
-use super::will::{Estate, EstateError, EstateRecord};
 use crate::decide::Limiter;
 use crate::replica::{NodeId, ReplicaId};
-use sightings::Sights;
+use member_view::Sights;
 use weir_rules::{Now, Period, SyncMode, UnixMillis};
 
+pub use member_view::Sight;
 pub use modes::AnnouncedMode;
-pub use sightings::Sight;
 pub use status::{EscrowReading, EscrowStatus, PeriodStatus, WillStatus};
 
 /// How often what is blocked is looked at again where nothing new was heard.

@@ -1,8 +1,8 @@
 //! What operators see of roster, shares and wills.
 
-use super::super::blocked::Blocked;
 use super::super::roster::MemberStatus;
 use super::{Departure, Escrow};
+use crate::bounded::ineligibility::Blocked;
 use crate::replica::ReplicaId;
 use weir_rules::{Period, Window};
 

@@ -9,9 +9,10 @@
 //! reach the depths that breadth does not. `WEIR_MODEL_STATES` raises the bound, and `--nocapture` prints
 //! the counts.
 
+#[cfg(test)]
+mod handoff;
 mod roster;
 mod transfer;
-mod will;
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};

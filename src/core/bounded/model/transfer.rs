@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::super::{Account, Ask, Rights};
 use super::{Part, holds, violates};
 use crate::bounded::safety_rules::Rules;
+use crate::bounded::tokens::{Account, Ask, Rights};
 
 const SAFE: &str = "never more than the limit is admitted";
 const CONSERVED: &str = "no right is lost or made";

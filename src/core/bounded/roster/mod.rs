@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::blocked::Blocked;
+use super::ineligibility::Blocked;
 use super::record::RosterRecord;
 use super::safety_rules::InForce;
 use super::share::Membership;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::super::blocked::Blocked;
 use super::{End, Roster, STARTS_MAX, boot_of};
+use crate::bounded::ineligibility::Blocked;
 use crate::replica::ReplicaId;
 use weir_rules::UnixMillis;
 

@@ -1,6 +1,6 @@
 //! The rights of one row, as decisions spend them and transfers give them away.
 
-use crate::bounded::Account;
+use crate::bounded::tokens::Account;
 use crate::table::{Counters, RowRef};
 
 /// See the module.

@@ -2,8 +2,9 @@
 
 use super::account::RowAccount;
 use super::row_transfers::Search;
+use crate::bounded::priority;
+use crate::bounded::tokens::{Answer, Ask, Rights};
 use crate::bounded::transfer::{Known, Transfers, nothing};
-use crate::bounded::{Answer, Ask, Rights, priority};
 use crate::gossip::codec::{COUNT_MAX, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;

@@ -1,7 +1,7 @@
 //! How rights to bounded rows move between replicas: asks, grants, and when a denial is certain.
 //!
 //! Owns what is known of each row's transfers ([`RowTransfers`]) and who is asked when; the rules that say how much
-//! moves are [`crate::bounded::Rights`]. Promises that an allowance is raised only to what is this replica's
+//! moves are [`super::tokens::Rights`]. Promises that an allowance is raised only to what is this replica's
 //! own, whatever arrives in whatever order: shares that it took or inherited, and grants that a giver deducted
 //! before it told of them, less what those it inherited from consumed.
 //!
@@ -25,7 +25,8 @@ use smallvec::SmallVec;
 use self::account::RowAccount;
 use self::holdings::Holdings;
 use self::row_transfers::{RowTransfers, Search};
-use crate::bounded::{Answer, Ask, Rights, ShareTable, priority, replica_hash};
+use super::tokens::{Answer, Ask, Rights};
+use crate::bounded::{ShareTable, priority, replica_hash};
 use crate::gossip::codec::{COUNT_MAX, Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::Known;

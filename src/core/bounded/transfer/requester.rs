@@ -1,8 +1,8 @@
 //! TODO: the job of this module.
 
 use super::row_transfers::{RowTransfers, Search};
+use crate::bounded::tokens::{Answer, Rights};
 use crate::bounded::transfer::{Known, Transfers};
-use crate::bounded::{Answer, Rights};
 use crate::gossip::codec::{COUNT_MAX, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use crate::bounded::{Account, Answer, Ask, Rights};
+use crate::bounded::tokens::{Account, Answer, Ask, Rights};
 use crate::gossip::codec::{GRANTS_MAX, Grant};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;

@@ -13,7 +13,8 @@ use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, wr
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
 use crate::decide::Limiter;
-use crate::gossip::{Replication, ReplicationConfig};
+use crate::gossip::ReplicationConfig;
+use crate::gossip::replication::Replication;
 use weir_rules::{Identity, KeyHash, Now, Period, UnixMillis};
 
 const DAY: Duration = Duration::from_secs(86_400);

@@ -7,7 +7,7 @@ use super::{
     Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError, GRANTS_MAX,
     Grant, Interval, Received, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
 };
-use crate::bounded::{Answer, Ask};
+use crate::bounded::tokens::{Answer, Ask};
 use crate::replica::{Generation, ReplicaId};
 use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 

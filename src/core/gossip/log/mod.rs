@@ -5,6 +5,6 @@
 //! - `replica_logs`: the logs of all replicas, and their gaps.
 
 mod entries;
-pub(super) mod held;
 mod progress;
+pub(super) mod replica_logs;
 pub(crate) mod version_log;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::urgency::{Change, Urgency};
 use crate::gossip::config::ReplicationConfig;
-use crate::gossip::log::held::Waiting;
+use crate::gossip::log::replica_logs::Waiting;
 use crate::gossip::rows::store::RowStore;
 use crate::gossip::send::pacer::Pacer;
 use crate::table::{RowRef, RowView};

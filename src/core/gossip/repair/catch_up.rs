@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::digest;
 use crate::gossip::codec::{Digest, Version};
-use crate::gossip::log::held::HeldLogs;
+use crate::gossip::log::replica_logs::HeldLogs;
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 

@@ -1,8 +1,9 @@
 //! TODO: the job of this module.
 
+use crate::bounded::priority;
+use crate::bounded::tokens::{Ask, Rights};
 use crate::bounded::transfer::account::RowAccount;
 use crate::bounded::transfer::row_transfers::Search;
-use crate::bounded::{Ask, Rights, priority};
 use crate::gossip::codec::COUNT_MAX;
 use crate::gossip::rows::origin::Origins;
 use crate::gossip::rows::store::RowStore;

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::gossip::codec;
 use crate::gossip::codec::{Delta, DeltaRow, Grant, Interval, Version};
-use crate::gossip::log::held::HeldLog;
+use crate::gossip::log::replica_logs::HeldLog;
 use crate::gossip::log::version_log::{LogEntry, OriginIndex};
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::status::Parts;

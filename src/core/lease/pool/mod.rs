@@ -10,13 +10,13 @@
 //! - `ledger`, `arbiter`: an arbiter's rules, and their connection to the transport.
 
 pub(super) mod arbiter;
-mod claim;
 mod holder;
 pub(crate) mod key;
 pub(super) mod ledger;
 mod message;
 #[cfg(test)]
 mod model;
+pub(crate) mod permit;
 mod state;
 mod waiters;
 
@@ -34,11 +34,11 @@ use crossbeam_queue::SegQueue;
 use key::PoolKey;
 use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
-pub use self::claim::Permit;
-pub(crate) use self::claim::{Claim, PoolRef, Reading, Wait};
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub(crate) use self::state::{Pool, Progress, Queue, Sharing};
 pub(crate) use super::bucket::balance::{SAVED_FROM, Shape};
+pub use permit::Permit;
+pub(crate) use permit::{Claim, PoolRef, Reading, Wait};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

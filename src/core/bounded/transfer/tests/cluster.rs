@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::bounded::{Membership, ShareTable};
 use crate::decide::{Charge, Limiter, Outcome, Waiting, Woken};
-use crate::gossip::{Replication, ReplicationConfig};
+use crate::gossip::ReplicationConfig;
+use crate::gossip::replication::Replication;
 use crate::replica::{Generation, ReplicaId};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};

@@ -4,9 +4,10 @@ use proptest::prelude::*;
 use rand::Rng as _;
 
 use super::*;
-use crate::bounded::{Answer, Ask};
+use crate::bounded::tokens::{Answer, Ask};
+use crate::gossip::codec;
 use crate::gossip::codec::{Body, FRAME_VERSION_RIGHTS, Frame, Version};
-use crate::gossip::{Replication, codec};
+use crate::gossip::replication::Replication;
 use crate::replica::Generation;
 use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
 use weir_rules::{KeyHash, Period, Window};

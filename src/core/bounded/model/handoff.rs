@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use stateright::{Model, Property};
 
-use super::super::{Estate, EstateRecord, Membership};
+use super::super::Membership;
 use super::{Part, holds, violates};
+use crate::bounded::handoff::{Estate, EstateRecord};
 use crate::bounded::safety_rules::Rules;
 use crate::replica::{Generation, ReplicaId};
 use weir_rules::{KeyHash, UnixMillis, Window};

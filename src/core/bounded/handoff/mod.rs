@@ -11,9 +11,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::rights::allowance;
 use super::safety_rules::InForce;
 use super::share::{Membership, affinity};
+use super::tokens::allowance;
 use crate::replica::ReplicaId;
 use weir_rules::{KeyHash, UnixMillis, Window};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::Replication;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
-use crate::gossip::log::held::Waiting;
+use crate::gossip::log::replica_logs::Waiting;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest::list_page;
 use crate::gossip::rows::context::Known;

@@ -27,7 +27,7 @@ use super::codec;
 use super::codec::{Body, FrameError};
 use super::config::ReplicationConfig;
 use super::confirmations::Confirmations;
-use super::log::held::HeldLogs;
+use super::log::replica_logs::HeldLogs;
 use super::log::version_log::OriginIndex;
 use super::push::load::PushLoad;
 use super::push::unsent::Unsent;

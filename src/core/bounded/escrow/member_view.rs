@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::super::record::RosterRecord;
 use super::super::roster::Roster;
-use super::super::will::{EstateRecord, heir};
 use super::modes::{AnnouncedMode, Modes};
+use crate::bounded::handoff::{EstateRecord, heir};
 use crate::replica::ReplicaId;
 use weir_rules::{SyncMode, UnixMillis};
 

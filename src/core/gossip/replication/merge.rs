@@ -2,7 +2,7 @@
 
 use super::Replication;
 use crate::gossip::codec::{Delta, DeltaRow};
-use crate::gossip::log::held::{Refusal, Waiting};
+use crate::gossip::log::replica_logs::{Refusal, Waiting};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::rows::row::Merge;
