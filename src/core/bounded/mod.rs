@@ -12,7 +12,7 @@
 //! - `safety_rules`: the rules that the model checks disable one at a time, to show that each is needed.
 
 pub(crate) mod escrow;
-pub(crate) mod handoff;
+mod handoff;
 mod ineligibility;
 #[cfg(test)]
 pub(crate) mod model;
@@ -21,10 +21,10 @@ mod roster;
 mod safety_rules;
 mod share;
 pub(crate) mod share_source;
-pub(crate) mod tokens;
+mod tokens;
 pub(crate) mod transfer;
 
-pub use escrow::member_view::Sight;
+pub use escrow::Sight;
 pub use escrow::{
     AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, WillStatus,
     grace,

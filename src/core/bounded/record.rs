@@ -1,4 +1,4 @@
-//! What a replica publishes of its roster: one atomic, versioned record.
+//! The atomic, versioned record in which a replica publishes its roster.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

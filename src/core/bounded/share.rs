@@ -1,4 +1,4 @@
-//! How large a member's share of a limit is, and what the limiter reads of it.
+//! The size of a member's share of a limit, and the table from which the limiter reads it.
 //!
 //! Of the members of a window, ranked anew for each key, the one of rank r holds those t < L with
 //! t ≡ r (mod n): ⌊L/n⌋ and, for the first L mod n ranks, one more. A member that counts more members than

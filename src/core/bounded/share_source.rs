@@ -1,4 +1,4 @@
-//! The rights a replica begins a window with: the seam between the counters and the roster.
+//! The interface through which the counter table obtains the share of a window.
 //!
 //! Owns the question, not the answer: who is a member of a window, and of how many, is decided by the roster.
 

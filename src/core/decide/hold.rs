@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::decision::{Charge, WindowState};
 use super::window_check::Step;
-use crate::lease::pool::permit::PoolRef;
+use crate::lease::pool::PoolRef;
 use crate::table::Counters;
 use smallvec::SmallVec;
 use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};

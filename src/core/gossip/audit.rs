@@ -1,4 +1,4 @@
-//! What the cluster admitted in windows that are over, held against their limits.
+//! Compares the hits that the cluster admitted in finished windows with their limits.
 //!
 //! A row is judged when it is forgotten: its window has ended, and the grace in which late counts still arrive is over. So
 //! the total is what all nodes admitted, as far as they told of it: what stayed far below its limit is never sent

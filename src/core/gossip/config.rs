@@ -1,4 +1,4 @@
-//! What an operator may tune.
+//! The settings of replication.
 
 use std::time::Duration;
 

@@ -23,7 +23,7 @@ mod confirmations;
 pub(crate) mod log;
 pub(crate) mod push;
 mod repair;
-pub(crate) mod replication;
+mod replication;
 pub(crate) mod rows;
 pub(crate) mod send;
 mod snapshot;

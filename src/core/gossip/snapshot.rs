@@ -1,4 +1,4 @@
-//! What of the rows outlives the process: taking them out for a snapshot, and taking them in again.
+//! Exports rows to a snapshot, and imports them after a restart.
 //!
 //! A snapshot says what replicas counted until it was written, this one and those that it had heard. That is true for
 //! ever, and merging takes the maximum, so it may be read in at any later time, by anybody, however often. It gives no

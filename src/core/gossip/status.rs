@@ -1,4 +1,4 @@
-//! What a core shows of itself, to operators and to those who judge it.
+//! The status and statistics of replication, for operators and tests.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -34,14 +34,14 @@ use crate::table::{Counters, RowRef, RowView};
 use peers::arbiters::Arbiters;
 use peers::peer_set::Peers;
 use peers::stall::StallDetector;
+use pool::PoolKey;
 use pool::arbiter::PoolLeases;
-use pool::key::PoolKey;
 use weir_rules::{Now, RowKey};
 use window::WindowLeases;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use peers::heartbeat::Pulse;
-pub use pool::permit::Permit;
+pub use pool::Permit;
 pub use window::participants::Lead;
 
 /// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.

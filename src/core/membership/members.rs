@@ -1,4 +1,4 @@
-//! Who is in the cluster, as decided from what membership reports.
+//! The live nodes, derived from membership reports.
 //!
 //! Pure: sightings and the time come in, one consistent view goes out. The one place that says which
 //! replica is live, and how many share the limits.
@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use super::limit_changes::LimitChanges;
 use super::mode::{Announcement, ModeVersion};
+use crate::bounded::EstateRecord;
 use crate::bounded::RosterRecord;
-use crate::bounded::escrow::member_view::Sight;
-use crate::bounded::handoff::EstateRecord;
+use crate::bounded::Sight;
 use crate::replica::{NodeId, ReplicaId};
 use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::Counters;
 use crate::lease::bucket::balance::{Balance, Shape};
-use crate::lease::pool::key::PoolKey;
+use crate::lease::pool::PoolKey;
 use weir_rules::{Companion, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 /// Lengths grow by a factor of four, from 64 seconds to 48 days.

@@ -5,7 +5,7 @@
 //! who takes a share is the roster's rule, who inherits is the estate's. What it adds is when each is asked,
 //! and that a window whose members do not all decide it as bounded has no shares.
 
-pub(crate) mod member_view;
+mod member_view;
 mod modes;
 mod status;
 

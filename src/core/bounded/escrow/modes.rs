@@ -1,4 +1,4 @@
-//! By which mode another node decides which window, as far as it said.
+//! The sync mode that another node has announced for each window.
 
 use weir_rules::{SyncMode, UnixMillis};
 

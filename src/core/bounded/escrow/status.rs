@@ -1,4 +1,4 @@
-//! What operators see of roster, shares and wills.
+//! The status of the roster, the shares and the handoffs, for operators.
 
 use super::super::roster::MemberStatus;
 use super::{Departure, Escrow};

@@ -1,4 +1,4 @@
-//! How a roster changes: who is counted, who has departed, and who is remembered.
+//! Changes of a roster: joins, departures, and the memory of former members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

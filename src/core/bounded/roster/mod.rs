@@ -1,4 +1,4 @@
-//! Who takes a share of which window, without consensus.
+//! The replicas that take a share of each window, decided without consensus.
 //!
 //! Two replicas that both take a share of a window have counted each other: that is all the state machine
 //! has to ensure, and each of its rules is needed for it (`docs/internals/bounded.md`, and the model in `model`).

@@ -1,4 +1,4 @@
-//! What stands between a replica and its share of a window.
+//! The conditions under which a replica may take its share of a window.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The rights of one row, as decisions spend them and transfers give them away.
+//! The token balance of one row in the counter table.
 
 use crate::bounded::tokens::Account;
 use crate::table::{Counters, RowRef};

@@ -1,15 +1,13 @@
-//! TODO: the job of this module.
+//! Answers the token requests of peers. A grant is deducted before it is sent.
 
 use super::account::RowAccount;
-use super::row_transfers::Search;
 use crate::bounded::priority;
-use crate::bounded::tokens::{Answer, Ask, Rights};
+use crate::bounded::tokens::{Answer, Ask};
 use crate::bounded::transfer::{Known, Transfers, nothing};
-use crate::gossip::codec::{COUNT_MAX, TransferKind};
+use crate::gossip::codec::TransferKind;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
-use crate::table::tokens::Short;
 use crate::table::{RowRef, RowView};
 use smallvec::SmallVec;
 use weir_rules::Now;

@@ -1,4 +1,4 @@
-//! What this replica may spend by itself: the shares that it took, and those of replicas whose wills it executed.
+//! The tokens that this replica has without transfers: its shares, and those handed off to it.
 
 use std::sync::Arc;
 use std::time::Duration;

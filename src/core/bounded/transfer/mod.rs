@@ -1,4 +1,4 @@
-//! How rights to bounded rows move between replicas: asks, grants, and when a denial is certain.
+//! The protocol that transfers tokens of bounded rows between replicas.
 //!
 //! Owns what is known of each row's transfers ([`RowTransfers`]) and who is asked when; the rules that say how much
 //! moves are [`super::tokens::Rights`]. Promises that an allowance is raised only to what is this replica's
@@ -8,11 +8,11 @@
 //! In reading order: `holdings` (what this replica may spend by itself), `row_transfers` (what is known of one row),
 //! `requester` (asks for tokens), `donor` and `account` (grants them). This file applies the results to the counter table.
 
-pub(crate) mod account;
+mod account;
 mod donor;
 mod holdings;
 mod requester;
-pub(crate) mod row_transfers;
+mod row_transfers;
 #[cfg(test)]
 mod tests;
 
@@ -22,21 +22,18 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use self::account::RowAccount;
 use self::holdings::Holdings;
-use self::row_transfers::{RowTransfers, Search};
-use super::tokens::{Answer, Ask, Rights};
-use crate::bounded::{ShareTable, priority, replica_hash};
-use crate::gossip::codec::{COUNT_MAX, Grant, Transfer, TransferKind};
+use self::row_transfers::RowTransfers;
+use super::tokens::Answer;
+use crate::bounded::{ShareTable, replica_hash};
+use crate::gossip::codec::{Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{Origin, Origins};
 use crate::gossip::rows::row::RowState;
-use crate::gossip::rows::store::RowStore;
 use crate::replica::ReplicaId;
-use crate::table::tokens::Short;
-use crate::table::{Counters, RowRef, RowView};
-use weir_rules::{Now, RowKey, UnixMillis};
+use crate::table::{RowRef, RowView};
+use weir_rules::{RowKey, UnixMillis};
 
 /// Totals of transfers since start, and what is under way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Requests tokens from peers, ahead of demand or for waiting requests, and denies those once no peer has any.
 
 use super::row_transfers::{RowTransfers, Search};
 use crate::bounded::tokens::{Answer, Rights};
@@ -29,7 +29,7 @@ const RETRIES_MAX: usize = 1 << 12;
 
 /// Why a row is looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
+pub(crate) enum Purpose {
     /// It admitted something: it asks before it runs dry.
     Ahead,
     /// Somebody wants more than there is.

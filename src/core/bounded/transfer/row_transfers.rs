@@ -1,4 +1,4 @@
-//! What is known of the transfers of one row.
+//! The transfer state of one row.
 
 use std::time::Duration;
 

@@ -13,8 +13,7 @@ use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, wr
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
 use crate::decide::Limiter;
-use crate::gossip::ReplicationConfig;
-use crate::gossip::replication::Replication;
+use crate::gossip::{Replication, ReplicationConfig};
 use weir_rules::{Identity, KeyHash, Now, Period, UnixMillis};
 
 const DAY: Duration = Duration::from_secs(86_400);

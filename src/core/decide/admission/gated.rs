@@ -13,8 +13,7 @@ use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowSta
 use crate::decide::gate::{Gate, PoolEntry};
 use crate::decide::limiter::Limiter;
 use crate::decide::rules::compiled::RuleTable;
-use crate::lease::pool::permit::{Claim, Permit, Wait};
-use crate::lease::pool::{Progress, Queue};
+use crate::lease::pool::{Claim, Permit, Progress, Queue, Wait};
 use crate::lease::window::participants::Lead;
 use crate::table::RowRef;
 use smallvec::SmallVec;

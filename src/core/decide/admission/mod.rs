@@ -18,7 +18,7 @@ use super::decision::{Charge, Decision, Due, Outcome};
 use super::limiter::Limiter;
 use super::rules::compiled::RuleTable;
 use super::waiting::{Waiting, Woken};
-use crate::lease::pool::permit::Permit;
+use crate::lease::pool::Permit;
 use crate::lease::window::participants::Lead;
 use crate::lease::window::size::peer_timeout;
 use weir_rules::{Now, UnixMillis};

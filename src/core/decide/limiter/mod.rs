@@ -28,7 +28,7 @@ use super::window_check::{Answer, Held, Hold, Step, Stop, Terms};
 use crate::clients::denied_keys::DeniedKeys;
 use crate::clients::key_names::KeyNames;
 use crate::gossip::push::urgency::{Change, Urgency};
-use crate::lease::pool::permit::Permit;
+use crate::lease::pool::Permit;
 use crate::lease::window::participants::Lead;
 use crate::lease::window::size;
 use crate::table::storage::slot::{Counts, Taking};

@@ -1,4 +1,4 @@
-//! Frames of version 4: what replicas confirm of each other's counts, row by row.
+//! Frames of version 4: confirmations of counts between replicas.
 
 use bincode::{Decode, Encode};
 

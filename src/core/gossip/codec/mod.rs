@@ -16,7 +16,7 @@ mod tests;
 use bincode::{Decode, Encode};
 use thiserror::Error;
 
-use crate::bounded::tokens::{Answer, Ask};
+use crate::bounded::{Answer, Ask};
 use crate::replica::ReplicaId;
 use weir_rules::{RowKey, UnixMillis};
 

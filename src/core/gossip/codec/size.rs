@@ -1,4 +1,4 @@
-//! How large a frame becomes, so that whoever fills one knows when it is full.
+//! The encoded size of a frame, for filling datagrams.
 
 use crate::replica::{NodeId, ReplicaId};
 

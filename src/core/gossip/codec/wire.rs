@@ -1,4 +1,4 @@
-//! What stands on the wire, version by version, and the checks that bytes pass to become a frame.
+//! The wire format of each frame version, and its validation.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bincode::{Decode, Encode};
@@ -7,7 +7,7 @@ use super::{
     Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError, GRANTS_MAX,
     Grant, Interval, Received, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
 };
-use crate::bounded::tokens::{Answer, Ask};
+use crate::bounded::{Answer, Ask};
 use crate::replica::{Generation, ReplicaId};
 use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 

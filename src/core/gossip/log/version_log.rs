@@ -1,4 +1,4 @@
-//! A version log: which row stands at which version of one replica.
+//! The version log of one replica, which maps versions to rows.
 
 use super::entries::Entries;
 use crate::gossip::codec::Version;

@@ -1,4 +1,4 @@
-//! Which rows leave when: what a change is worth decides (docs/internals/protocol.md, §4).
+//! The changed rows that wait for a push, by urgency (docs/internals/protocol.md, §4).
 
 use std::collections::VecDeque;
 use std::time::Duration;

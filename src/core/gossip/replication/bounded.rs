@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Replication;
-use crate::bounded::tokens::{Answer, Ask};
+use crate::bounded::{Answer, Ask};
 use crate::bounded::{Escrow, Logs, Outcome, ShareTable, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;

@@ -1,4 +1,4 @@
-//! Row states, packed: what a table of two million slots and a million rows needs is a million states.
+//! Packed storage of row states, whose size follows the rows in use and not the capacity of the table.
 
 use super::row::RowState;
 

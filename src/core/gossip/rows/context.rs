@@ -1,17 +1,11 @@
-//! TODO: the job of this module.
+//! A read-only view of the counters, rows and replicas, for leases and token transfers.
 
-use crate::bounded::priority;
-use crate::bounded::tokens::{Ask, Rights};
-use crate::bounded::transfer::account::RowAccount;
-use crate::bounded::transfer::row_transfers::Search;
-use crate::gossip::codec::COUNT_MAX;
 use crate::gossip::rows::origin::Origins;
 use crate::gossip::rows::store::RowStore;
 use crate::table::Counters;
-use crate::table::tokens::Short;
-use weir_rules::{Now, RowKey};
+use weir_rules::RowKey;
 
-/// What transfers go by: the table that requests spend from, and what is known of rows and replicas.
+/// The table that requests spend from, and the known rows and replicas.
 #[derive(Clone, Copy)]
 pub(crate) struct Known<'a> {
     pub(crate) counters: &'a Counters,

@@ -3,6 +3,7 @@
 //! - `origin`: the replicas that counts come from.
 //! - `row`: the state of one row.
 //! - `store`, `arena`: all rows, and their packed storage.
+//! - `context`: a read-only view of all of them.
 
 mod arena;
 pub(crate) mod context;

@@ -1,4 +1,4 @@
-//! What replication knows of one row: who counted how much, and where it stands in their logs.
+//! The replication state of one row: the count of each replica, and its position in their logs.
 
 use smallvec::SmallVec;
 

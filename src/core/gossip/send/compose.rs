@@ -1,4 +1,4 @@
-//! Cutting stretches of a log into deltas, and packing deltas into frames.
+//! Splits ranges of a log into deltas, and packs deltas into frames.
 
 use std::collections::HashMap;
 

@@ -1,7 +1,6 @@
-//! TODO: the job of this module.
+//! The reachable and the lagging nodes, as an input of every ledger.
 
 use crate::gossip::log::version_log::OriginIndex;
-use crdts::CmRDT;
 use std::time::Duration;
 
 /// The cluster as the arbiter sees it.

@@ -1,4 +1,4 @@
-//! The nodes that take part in leases: their links, the current arbiters, and the frames that wait for each. Pure.
+//! The nodes that take part in leases: their links, the current arbiters, and the messages queued for each, this node included. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

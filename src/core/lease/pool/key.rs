@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The identity of a pool.
 
 use weir_rules::{KeyHash, RuleId};
 

@@ -11,12 +11,12 @@
 
 pub(super) mod arbiter;
 mod holder;
-pub(crate) mod key;
+mod key;
 pub(super) mod ledger;
 mod message;
 #[cfg(test)]
 mod model;
-pub(crate) mod permit;
+mod permit;
 mod state;
 mod waiters;
 
@@ -31,14 +31,15 @@ use crate::table::Counters;
 use crate::table::register::Registers;
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;
-use key::PoolKey;
-use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
+use weir_rules::{RuleId, SyncMode, UnixMillis};
+
+pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
+pub use self::permit::Permit;
+pub(crate) use self::permit::{Claim, PoolRef, Reading, Wait};
 pub(crate) use self::state::{Pool, Progress, Queue, Sharing};
 pub(crate) use super::bucket::balance::{SAVED_FROM, Shape};
-pub use permit::Permit;
-pub(crate) use permit::{Claim, PoolRef, Reading, Wait};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

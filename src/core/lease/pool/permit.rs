@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 use std::task::Waker;
-use std::time::Duration;
 
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::pool::PoolReport;
-use crate::lease::pool::key::PoolKey;
+use crate::lease::pool::{PoolKey, PoolReport};
 
 /// The slots beyond the implicit lease that peers have reported to this node as their standby.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::WindowLeases;
 use super::ledger::Ledger;
-use crate::gossip::codec::{LeaseMessage, LeaseReport};
+use crate::gossip::codec::{LeaseMessage, Report};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{INHERITED, OWN};
@@ -25,7 +25,7 @@ impl WindowLeases {
         counters: &Counters,
         from: OriginIndex,
         key: RowKey,
-        report: LeaseReport,
+        report: Report,
         now: Now,
     ) {
         // As many ledgers as rows: beyond that the requests time out, and their node reports it.

@@ -1,4 +1,4 @@
-//! Whether a decision is bound by leases (`lease/window/size.rs`), and how many nodes share them.
+//! Whether leases apply to a decision, and the number of nodes that share them.
 
 /// The nodes that share a limit through leases.
 ///

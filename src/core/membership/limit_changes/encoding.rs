@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The JSON text in which a node publishes its limit changes.
 
 use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, NAME_BYTES_MAX};
 use crate::membership::mode::ModeVersion;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use weir_rules::{UnixMillis, WindowLimit, Windows};
 
 /// Longest published text that is read: twice what the bounds above can come to.
-const TEXT_BYTES_MAX: usize = 32 << 10;
+pub(super) const TEXT_BYTES_MAX: usize = 32 << 10;
 
 /// Most windows of a rule, as the configuration has it.
 const WINDOWS_MAX: usize = 12;

@@ -9,13 +9,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::mode::ModeVersion;
 use crate::decide::rules::amendment::Amendment;
 use crate::replica::NodeId;
-use weir_rules::{UnixMillis, WindowLimit, Windows};
+use weir_rules::{UnixMillis, Windows};
 
 /// Most rules that are changed at once. Each node says what all of them say, so that the whole is a few kilobytes a
 /// node; what is meant to last belongs into the configuration.

@@ -1,5 +1,6 @@
 use proptest::prelude::*;
 
+use super::encoding::TEXT_BYTES_MAX;
 use super::*;
 use crate::decide::{Charge, Limiter};
 use weir_rules::{Hits, KeyHash, Rule, Significance, SyncMode};

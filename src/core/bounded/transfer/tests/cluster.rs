@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use crate::bounded::{Membership, ShareTable};
 use crate::decide::{Charge, Limiter, Outcome, Waiting, Woken};
-use crate::gossip::ReplicationConfig;
-use crate::gossip::replication::Replication;
+use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};

@@ -4,10 +4,9 @@ use proptest::prelude::*;
 use rand::Rng as _;
 
 use super::*;
-use crate::bounded::tokens::{Answer, Ask};
-use crate::gossip::codec;
+use crate::bounded::{Answer, Ask};
 use crate::gossip::codec::{Body, FRAME_VERSION_RIGHTS, Frame, Version};
-use crate::gossip::replication::Replication;
+use crate::gossip::{Replication, codec};
 use crate::replica::Generation;
 use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
 use weir_rules::{KeyHash, Period, Window};
