@@ -172,28 +172,21 @@ impl Leases {
             rule: key.rule,
             key: key.key,
         };
-        let (peers, counters) = (&mut self.peers, known.counters);
+        let cx = &mut self.peers.context(known.counters, now);
         match message {
-            LeaseMessage::PoolReport(report) => self
-                .pools
-                .handle_report(peers, counters, from, pool, &report, now),
+            LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
             // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
             LeaseMessage::PoolGrant(_) if self.stall.is_reading(now.monotonic) => {}
-            LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(peers, counters, pool, &grant, now),
-            LeaseMessage::PoolRecall(recall) => {
-                self.pools.handle_recall(peers, counters, from, pool, recall, now)
-            }
+            LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(cx, pool, &grant),
+            LeaseMessage::PoolRecall(recall) => self.pools.handle_recall(cx, from, pool, recall),
             LeaseMessage::Grant(grant) => {
                 if from == OWN && message.is_recall() {
                     // Without a row, this node's next request would use the implicit lease that it has just returned.
-                    _ = counters.find_or_insert(&key, now.wall);
+                    _ = known.counters.find_or_insert(&key, now.wall);
                 }
-                self.windows.handle_grant(peers, counters, from, key, grant, now);
+                self.windows.handle_grant(cx, from, key, grant);
             }
-            LeaseMessage::Report(report) => {
-                self.windows
-                    .handle_report(peers, counters, from, key, report, now);
-            }
+            LeaseMessage::Report(report) => self.windows.handle_report(cx, from, key, report),
         }
     }
 
@@ -206,23 +199,26 @@ impl Leases {
         is_own: bool,
         now: Now,
     ) {
-        self.windows
-            .handle_count(&mut self.peers, counters, row, view, is_own, now);
+        let cx = &mut self.peers.context(counters, now);
+        self.windows.handle_count(cx, row, view, is_own);
     }
 
     /// Requests wait for a lease of `row`.
     pub(super) fn handle_demand(&mut self, counters: &Counters, row: RowRef, now: Now) {
-        self.windows.handle_demand(&mut self.peers, counters, row, now);
+        let cx = &mut self.peers.context(counters, now);
+        self.windows.handle_demand(cx, row);
     }
 
     /// Reports the pools that requests wait for.
     pub(super) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
-        self.pools.handle_changes(&mut self.peers, counters, now);
+        let cx = &mut self.peers.context(counters, now);
+        self.pools.handle_changes(cx);
     }
 
     /// This node is shutting down.
     pub(super) fn handle_leave(&mut self, counters: &Counters, now: Now) {
-        self.pools.handle_leave(&mut self.peers, counters, now);
+        let cx = &mut self.peers.context(counters, now);
+        self.pools.handle_leave(cx);
     }
 
     /// Returns whether the levels that have just been saved must be pushed now, and resets that.
@@ -237,8 +233,9 @@ impl Leases {
             self.note_takeover(known.origins, suspect, now);
             self.needs_review = true;
         }
-        self.windows.handle_timeout(&mut self.peers, known.counters, now);
-        self.pools.handle_timeout(&mut self.peers, known.counters, now);
+        let cx = &mut self.peers.context(known.counters, now);
+        self.windows.handle_timeout(cx);
+        self.pools.handle_timeout(cx);
     }
 
     /// Probes peers and drops idle state.
@@ -251,8 +248,9 @@ impl Leases {
         {
             self.set_sizes(known, (nodes, nodes));
         }
-        self.windows.close_idle_accounts(&self.peers, known.counters, now);
-        self.pools.handle_tick(&mut self.peers, known.counters, now);
+        let cx = &mut self.peers.context(known.counters, now);
+        self.windows.close_idle_accounts(cx);
+        self.pools.handle_tick(cx);
         self.windows.drop_idle_ledgers(self.peers.timeout(), now);
     }
 
@@ -266,13 +264,8 @@ impl Leases {
             // After a stall the detector sets the time.
             self.stall.is_running().then_some(self.allocates_from)
         } else {
-            [
-                self.windows.ledgers.poll_timeout(),
-                self.pools.ledgers.poll_timeout(),
-            ]
-            .into_iter()
-            .flatten()
-            .min()
+            let windows = self.windows.ledgers.poll_timeout();
+            windows.into_iter().chain(self.pools.ledgers.poll_timeout()).min()
         };
         let timers = [
             allocation,
@@ -289,9 +282,9 @@ impl Leases {
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
         let has_other_arbiters = self.review_arbiters(now);
-        self.windows.review_all(&mut self.peers, counters, now);
-        self.pools
-            .review_all(&mut self.peers, counters, has_other_arbiters, now);
+        let cx = &mut self.peers.context(counters, now);
+        self.windows.review_all(cx);
+        self.pools.review_all(cx, has_other_arbiters);
     }
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
@@ -303,7 +296,8 @@ impl Leases {
         if self.needs_review {
             self.review_all(known.counters, now);
         }
-        self.pools.apply_bucket_changes(&self.peers, known.counters, now);
+        let cx = &mut self.peers.context(known.counters, now);
+        self.pools.apply_bucket_changes(cx);
         for _ in 0..LOCAL_ROUNDS_MAX {
             for (key, message) in std::mem::take(&mut self.peers.local) {
                 self.handle_message(known, OWN, key, message, now);
@@ -313,7 +307,8 @@ impl Leases {
                 break;
             }
             self.windows.allocate_changed(&mut self.peers, known, now);
-            self.pools.allocate_changed(&mut self.peers, known.counters, now);
+            let cx = &mut self.peers.context(known.counters, now);
+            self.pools.allocate_changed(cx);
             if self.peers.local.is_empty() {
                 break;
             }

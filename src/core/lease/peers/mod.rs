@@ -12,3 +12,21 @@ pub(crate) mod heartbeat;
 pub(super) mod link;
 pub(super) mod peer_set;
 pub(crate) mod stall;
+
+use self::peer_set::Peers;
+use crate::table::Counters;
+use weir_rules::Now;
+
+/// The inputs that every type of lease borrows to handle one event.
+pub(super) struct Context<'a> {
+    pub(super) peers: &'a mut Peers,
+    pub(super) counters: &'a Counters,
+    pub(super) now: Now,
+}
+
+impl Peers {
+    pub(super) fn context<'a>(&'a mut self, counters: &'a Counters, now: Now) -> Context<'a> {
+        let peers = self;
+        Context { peers, counters, now }
+    }
+}

@@ -12,6 +12,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::bucket::balance::SAVED_FROM;
 use crate::lease::bucket::shape::BucketShapes;
+use crate::lease::peers::Context;
 use crate::lease::peers::arbiters::Arbiters;
 use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
 use crate::lease::slots::standby::Standby;
@@ -71,35 +72,29 @@ impl PoolLeases {
     }
 
     /// The members, their conditions or the arbiters may have changed.
-    pub(crate) fn review_all(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        has_other_arbiters: bool,
-        now: Now,
-    ) {
-        let (nodes, standbys) = (peers.nodes(), peers.standbys());
+    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>, has_other_arbiters: bool) {
+        let (nodes, standbys) = (cx.peers.nodes(), cx.peers.standbys());
         let has_other_nodes = std::mem::replace(&mut self.nodes, nodes) != nodes;
         let has_other_standbys = self.standbys != *standbys;
         self.standbys.clone_from(standbys);
         let is_succession = has_other_arbiters || has_other_nodes && nodes <= 2;
         if is_succession {
-            let keeps = |pool: &PoolKey| nodes > 1 && peers.arbiter(pool.key) == OWN;
+            let keeps = |pool: &PoolKey| nodes > 1 && cx.peers.arbiter(pool.key) == OWN;
             for key in self.ledgers.keys().into_iter().filter(|key| !keeps(key)) {
                 if let Some(ledger) = self.ledgers.get_mut(&key) {
-                    ledger.load(registers(counters, key), now.wall);
-                    ledger.save(registers(counters, key), Duration::ZERO, now.wall);
+                    ledger.load(registers(cx.counters, key), cx.now.wall);
+                    ledger.save(registers(cx.counters, key), Duration::ZERO, cx.now.wall);
                 }
             }
             self.ledgers.retain(keeps);
-            self.take_over(now);
+            self.take_over(cx.now);
         }
         if has_other_nodes {
-            self.pause_implicit(counters, now);
+            self.pause_implicit(cx.counters, cx.now);
         }
         if is_succession || has_other_standbys {
             for key in self.holdings.keys() {
-                self.review(peers, counters, key, Trigger::Change, now);
+                self.review(cx, key, Trigger::Change);
             }
         }
         self.unallocated.extend(self.ledgers.due(Duration::MAX));
@@ -113,72 +108,70 @@ impl PoolLeases {
         counters.pools().restart_all();
     }
 
-    pub(crate) fn apply_bucket_changes(&mut self, peers: &Peers, counters: &Counters, now: Now) {
-        if let Some(shapes) = self.shapes.successor(counters, now.wall) {
-            let arbitrates = |key| peers.arbiter(key) == OWN;
-            shapes.convert_levels(&self.shapes, counters, arbitrates, now.wall);
+    pub(crate) fn apply_bucket_changes(&mut self, cx: &mut Context<'_>) {
+        if let Some(shapes) = self.shapes.successor(cx.counters, cx.now.wall) {
+            let arbitrates = |key| cx.peers.arbiter(key) == OWN;
+            shapes.convert_levels(&self.shapes, cx.counters, arbitrates, cx.now.wall);
             for key in self.ledgers.keys() {
                 if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.of(key))
                     && ledger.shape != shape
                 {
-                    ledger.resize(shape, registers(counters, key), now.wall);
+                    ledger.resize(shape, registers(cx.counters, key), cx.now.wall);
                     self.unallocated.insert(key);
                 }
             }
             if shapes.adds_to(&self.shapes) {
                 // Its holders may have copied levels from another ID.
-                self.succeeded_at = Some(now.monotonic);
+                self.succeeded_at = Some(cx.now.monotonic);
             }
             self.shapes = shapes;
         }
     }
 
     /// Reports the costs of this node, and records its levels, before it leaves.
-    pub(crate) fn handle_leave(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+    pub(crate) fn handle_leave(&mut self, cx: &mut Context<'_>) {
         self.is_leaving = true;
         self.unallocated.extend(self.ledgers.keys());
-        self.handle_changes(peers, counters, now);
-        self.handle_tick(peers, counters, now);
+        self.handle_changes(cx);
+        self.handle_tick(cx);
     }
 
-    pub(crate) fn handle_timeout(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
-        for key in self.holdings.due(now.monotonic) {
-            self.review(peers, counters, key, Trigger::Timer, now);
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        for key in self.holdings.due(cx.now.monotonic) {
+            self.review(cx, key, Trigger::Timer);
         }
-        self.unallocated.extend(self.ledgers.due(now.monotonic));
+        self.unallocated.extend(self.ledgers.due(cx.now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.
-    pub(crate) fn handle_tick(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
-        counters
+    pub(crate) fn handle_tick(&mut self, cx: &mut Context<'_>) {
+        cx.counters
             .pools()
-            .set_sharing(self.nodes, now.monotonic >= self.implicit_from);
-        for key in counters.pools().take_unreported(true) {
-            self.review(peers, counters, key, Trigger::Tick, now);
+            .set_sharing(self.nodes, cx.now.monotonic >= self.implicit_from);
+        for key in cx.counters.pools().take_unreported(true) {
+            self.review(cx, key, Trigger::Tick);
         }
-        let cutoff = now.monotonic.saturating_sub(SAVED_FROM + peers.timeout());
+        let cutoff = cx.now.monotonic.saturating_sub(SAVED_FROM + cx.peers.timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
     pub(crate) fn handle_report(
         &mut self,
-        peers: &Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         from: OriginIndex,
         key: PoolKey,
         report: &PoolReport,
-        now: Now,
     ) {
         if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
-            let keys_max = counters.pools().capacity();
+            let keys_max = cx.counters.pools().capacity();
             return self.standby.handle_report(from, key, report, keys_max);
         }
-        if peers.has_declined(key.key) {
+        if cx.peers.has_declined(key.key) {
             return;
         }
         let ledgers = &self.ledgers;
         // Beyond the bound the requests time out, and their node reports it.
-        let has_room = ledgers.len() < 2 * counters.pools().capacity();
+        let has_room = ledgers.len() < 2 * cx.counters.pools().capacity();
         match ledgers.get(&key) {
             Some(known) if known.shape.is_bucket() != report.shape.is_bucket() => return,
             None if !has_room || report.term == 0 => return,
@@ -187,64 +180,57 @@ impl PoolLeases {
         let own_shape = self.shapes.of(key).filter(|_| report.shape.is_bucket());
         // The register of a bucket has every level that outlasts this time.
         let lasts = if report.shape.is_bucket() {
-            SAVED_FROM + peers.timeout()
+            SAVED_FROM + cx.peers.timeout()
         } else {
             SUCCESSION_LASTS
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
-        let is_successor = self.succeeded_at.is_some_and(|at| now.monotonic < at + lasts)
-            || peers.arbiter(key.key) != OWN
+        let is_successor = self.succeeded_at.is_some_and(|at| cx.now.monotonic < at + lasts)
+            || cx.peers.arbiter(key.key) != OWN
             || report.shape.is_bucket() && own_shape.is_none();
-        let (shape, registers) = (own_shape.unwrap_or(report.shape), registers(counters, key));
+        let (shape, registers) = (own_shape.unwrap_or(report.shape), registers(cx.counters, key));
         let ledger = self
             .ledgers
-            .touch(key, now.monotonic, || PoolLedger::new(shape, is_successor));
-        ledger.load(registers, now.wall);
-        ledger.resize(shape, registers, now.wall);
-        ledger.handle_report(from, report, now);
+            .touch(key, cx.now.monotonic, || PoolLedger::new(shape, is_successor));
+        ledger.load(registers, cx.now.wall);
+        ledger.resize(shape, registers, cx.now.wall);
+        ledger.handle_report(from, report, cx.now);
         self.unallocated.insert(key);
     }
 
     /// Allocates the ledgers that have changed.
-    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+    pub(crate) fn allocate_changed(&mut self, cx: &mut Context<'_>) {
         if self.unallocated.is_empty() {
             return;
         }
-        let suspects = peers.suspects(WRITE_OFF_AFTER, now.monotonic);
+        let suspects = cx.peers.suspects(WRITE_OFF_AFTER, cx.now.monotonic);
         while let Some(key) = self.unallocated.pop_first() {
-            self.allocate(peers, counters, key, &suspects, now);
+            self.allocate(cx, key, &suspects);
         }
     }
 
-    fn allocate(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        key: PoolKey,
-        suspects: &[OriginIndex],
-        now: Now,
-    ) {
+    fn allocate(&mut self, cx: &mut Context<'_>, key: PoolKey, suspects: &[OriginIndex]) {
         let Some(ledger) = self.ledgers.get_mut(&key) else {
             return;
         };
         let view = PoolCluster {
-            cluster: peers.cluster(),
+            cluster: cx.peers.cluster(),
             suspects,
             standby_slots: &|node| self.standby.slots_of(node, key),
         };
-        let (registers, mut messages) = (registers(counters, key), Vec::new());
-        ledger.load(registers, now.wall);
-        let timer = ledger.allocate(view, now, &mut messages);
-        let is_urgent = ledger.take_urgent_level(peers.timeout(), now.wall);
+        let (registers, mut messages) = (registers(cx.counters, key), Vec::new());
+        ledger.load(registers, cx.now.wall);
+        let timer = ledger.allocate(view, cx.now, &mut messages);
+        let is_urgent = ledger.take_urgent_level(cx.peers.timeout(), cx.now.wall);
         ledger.save(
             registers,
             SAVED_FROM * u32::from(!is_urgent && !self.is_leaving),
-            now.wall,
+            cx.now.wall,
         );
         self.has_urgent_level |= is_urgent;
         self.ledgers.set_timer(key, timer);
         for (node, message) in messages {
-            send(peers, node, key, message);
+            send(cx.peers, node, key, message);
         }
     }
 }

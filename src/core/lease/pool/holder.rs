@@ -8,10 +8,10 @@ use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::bucket::balance::Shape;
+use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
 use crate::table::Counters;
-use weir_rules::Now;
 
 /// A pool with an account.
 pub(crate) struct Holding {
@@ -32,37 +32,30 @@ pub(crate) enum Trigger {
 
 impl PoolLeases {
     /// Reports the pools that requests wait for.
-    pub(crate) fn handle_changes(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
-        for key in counters.pools().take_unreported(false) {
-            self.review(peers, counters, key, Trigger::Change, now);
+    pub(crate) fn handle_changes(&mut self, cx: &mut Context<'_>) {
+        for key in cx.counters.pools().take_unreported(false) {
+            self.review(cx, key, Trigger::Change);
         }
     }
 
     /// Sends the reports that are due, and sets the timer of the next.
-    pub(crate) fn review(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        key: PoolKey,
-        trigger: Trigger,
-        now: Now,
-    ) {
-        let has_account = counters.pools().with(key, None, |pool, sharing| {
+    pub(crate) fn review(&mut self, cx: &mut Context<'_>, key: PoolKey, trigger: Trigger) {
+        let has_account = cx.counters.pools().with(key, None, |pool, sharing| {
             if sharing.is_shared() {
-                pool.load(registers(counters, key), sharing, now.wall);
+                pool.load(registers(cx.counters, key), sharing, cx.now.wall);
             }
             // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
             if trigger == Trigger::Timer
                 && !pool.awaits_answer()
                 && let Some(shape) = self.shapes.of(key)
             {
-                pool.update(shape, now.wall);
+                pool.update(shape, cx.now.wall);
             }
             if pool.has_account() {
-                self.review_account(peers, counters, (key, pool, sharing), trigger, now);
+                self.review_account(cx, (key, pool, sharing), trigger);
             }
             let slots = pool.slots_beyond_implicit(sharing);
-            self.update_standby(peers, counters, (key, pool.shape()), slots);
+            self.update_standby(cx.peers, cx.counters, (key, pool.shape()), slots);
             pool.has_account()
         });
         if has_account != Some(true) {
@@ -103,13 +96,11 @@ impl PoolLeases {
 
     fn review_account(
         &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
         trigger: Trigger,
-        now: Now,
     ) {
-        let arbiter = peers.arbiter(key.key);
+        let arbiter = cx.peers.arbiter(key.key);
         let holding = self.holdings.get_or_insert(key, || Holding {
             arbiter,
             attempts: 0,
@@ -123,58 +114,49 @@ impl PoolLeases {
         holding.attempts += u32::from(trigger == Trigger::Timer && pool.awaits_answer());
         let may_close = trigger != Trigger::Change;
         let report =
-            is_due.then(|| pool.report(counters.pools().next_serial(), may_close, sharing, now.wall));
-        let retry = backoff(peers.retry_interval(arbiter), holding.attempts);
+            is_due.then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
+        let retry = backoff(cx.peers.retry_interval(arbiter), holding.attempts);
         let timer = match () {
             () if !pool.awaits_answer() => pool.close_after(),
             () if pool.is_parked() => Some(retry.max(ANSWER_LASTS)),
             () => Some(retry),
         };
         self.holdings
-            .set_timer(key, timer.map(|after| now.monotonic.saturating_add(after)));
+            .set_timer(key, timer.map(|after| cx.now.monotonic.saturating_add(after)));
         if let Some(report) = report {
-            send(peers, arbiter, key, LeaseMessage::PoolReport(report));
+            send(cx.peers, arbiter, key, LeaseMessage::PoolReport(report));
         }
     }
 
-    pub(crate) fn handle_grant(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        key: PoolKey,
-        grant: &PoolGrant,
-        now: Now,
-    ) {
+    pub(crate) fn handle_grant(&mut self, cx: &mut Context<'_>, key: PoolKey, grant: &PoolGrant) {
         let apply = |pool: &mut Pool, sharing| {
-            pool.merge(registers(counters, key), now.wall);
-            pool.handle_grant(grant, sharing, now.wall)
+            pool.merge(registers(cx.counters, key), cx.now.wall);
+            pool.handle_grant(grant, sharing, cx.now.wall)
         };
-        if counters.pools().with(key, None, apply) == Some(true) {
+        if cx.counters.pools().with(key, None, apply) == Some(true) {
             if let Some(holding) = self.holdings.get_mut(&key) {
                 holding.attempts = 0;
             }
-            self.review(peers, counters, key, Trigger::Change, now);
+            self.review(cx, key, Trigger::Change);
         }
     }
 
     pub(crate) fn handle_recall(
         &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         from: OriginIndex,
         key: PoolKey,
         recall: PoolRecall,
-        now: Now,
     ) {
-        let (pools, is_arbiter) = (counters.pools(), from == peers.arbiter(key.key));
+        let (pools, is_arbiter) = (cx.counters.pools(), from == cx.peers.arbiter(key.key));
         // A change of arbiters opens a new account, which must come first.
-        self.review(peers, counters, key, Trigger::Change, now);
-        let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {
+        self.review(cx, key, Trigger::Change);
+        let answer = pools.with(key, Some((recall.shape, cx.now.wall)), |pool, sharing| {
             if sharing.is_shared() {
                 pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
             }
             (!is_arbiter || !sharing.is_shared())
-                .then(|| pool.report_to_other(pools.next_serial(), recall.round, now.wall))
+                .then(|| pool.report_to_other(pools.next_serial(), recall.round, cx.now.wall))
         });
         // A full table has no pool for this key, so no request can use its lease.
         let empty = || PoolReport {
@@ -184,8 +166,8 @@ impl PoolLeases {
             ..PoolReport::default()
         };
         if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
-            send(peers, from, key, LeaseMessage::PoolReport(report));
+            send(cx.peers, from, key, LeaseMessage::PoolReport(report));
         }
-        self.review(peers, counters, key, Trigger::Change, now);
+        self.review(cx, key, Trigger::Change);
     }
 }

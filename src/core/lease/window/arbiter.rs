@@ -9,8 +9,8 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{INHERITED, OWN};
 use crate::gossip::rows::row::RowState;
+use crate::lease::peers::Context;
 use crate::lease::peers::peer_set::Peers;
-use crate::table::Counters;
 use weir_rules::{Now, RowKey};
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
@@ -21,19 +21,17 @@ const LEDGERS_MAX: usize = 1 << 16;
 impl WindowLeases {
     pub(crate) fn handle_report(
         &mut self,
-        peers: &Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         from: OriginIndex,
         key: RowKey,
         report: Report,
-        now: Now,
     ) {
         // As many ledgers as rows: beyond that the requests time out, and their node reports it.
-        let has_room = self.ledgers.len() < LEDGERS_MAX.max(counters.capacity() as usize);
+        let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
         let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
-        if is_wanted && !peers.has_declined(key.key) {
-            let ledger = self.ledgers.touch(key, now.monotonic, Ledger::default);
-            ledger.handle_report(from, report, peers.timeout(), now.monotonic);
+        if is_wanted && !cx.peers.has_declined(key.key) {
+            let ledger = self.ledgers.touch(key, cx.now.monotonic, Ledger::default);
+            ledger.handle_report(from, report, cx.peers.timeout(), cx.now.monotonic);
             self.unallocated.insert(key);
         }
     }

@@ -6,11 +6,11 @@ use super::size::{self, Lease};
 use crate::decide::Demand;
 use crate::gossip::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::gossip::log::version_log::OriginIndex;
+use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
-use crate::lease::peers::peer_set::Peers;
 use crate::table::lease_state::LeasedRow;
 use crate::table::{Counters, RowRef, RowView};
-use weir_rules::{Now, RowKey};
+use weir_rules::RowKey;
 
 /// An account, and the state of its request.
 pub(crate) struct Holding {
@@ -53,31 +53,23 @@ fn usage_of(counters: &Counters, row: RowRef, reading: &LeasedRow) -> Usage {
 
 impl WindowLeases {
     /// `row`, which is not bounded, has counted hits here or on a peer.
-    pub(crate) fn handle_count(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        row: RowRef,
-        view: &RowView,
-        is_own: bool,
-        now: Now,
-    ) {
-        if !counters.is_leased(view.key.rule) {
+    pub(crate) fn handle_count(&mut self, cx: &mut Context<'_>, row: RowRef, view: &RowView, is_own: bool) {
+        if !cx.counters.is_leased(view.key.rule) {
             return;
         }
         if self.ledgers.has_timers() && self.ledgers.timer(&view.key).is_some() {
             self.unallocated.insert(view.key);
         }
-        let may_be_low = is_own && view.own > 1 && !counters.lead().is_free();
+        let may_be_low = is_own && view.own > 1 && !cx.counters.lead().is_free();
         if may_be_low || self.holdings.has_timers() && self.holdings.timer(&row).is_some() {
             let trigger = if is_own { Trigger::Hits } else { Trigger::Demand };
-            self.review(peers, counters, row, trigger, now);
+            self.review(cx, row, trigger);
         }
     }
 
     /// Requests wait for a lease of `row`.
-    pub(crate) fn handle_demand(&mut self, peers: &mut Peers, counters: &Counters, row: RowRef, now: Now) {
-        self.review(peers, counters, row, Trigger::Demand, now);
+    pub(crate) fn handle_demand(&mut self, cx: &mut Context<'_>, row: RowRef) {
+        self.review(cx, row, Trigger::Demand);
     }
 
     /// Gives up all explicit leases, and the grants in transit.
@@ -93,26 +85,26 @@ impl WindowLeases {
     /// Applies a message of an arbiter, and wakes or denies the waiting requests.
     pub(crate) fn handle_grant(
         &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         from: OriginIndex,
         key: RowKey,
         grant: LeaseGrant,
-        now: Now,
     ) {
-        let row = counters.find(&key);
-        let Some((row, reading)) = row.and_then(|row| Some((row, counters.leased_row(row, now.wall)?)))
+        let row = cx.counters.find(&key);
+        let Some((row, reading)) = row.and_then(|row| Some((row, cx.counters.leased_row(row, cx.now.wall)?)))
         else {
             if let Verdict::Recall { .. } = grant.verdict {
                 // The rule is unknown here or in another mode, so no request uses a lease.
-                let count = row.and_then(|row| counters.view(row)).map_or(0, |view| view.own);
+                let count = row
+                    .and_then(|row| cx.counters.view(row))
+                    .map_or(0, |view| view.own);
                 let usage = Usage {
                     room: 0,
                     count,
                     demand: Demand::default(),
                 };
                 let report = Account::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
-                peers.send(from, key, LeaseMessage::Report(report));
+                cx.peers.send(from, key, LeaseMessage::Report(report));
             }
             return;
         };
@@ -124,44 +116,38 @@ impl WindowLeases {
                 ceiling: holding.account.lease(),
                 others: grant.others,
             };
-            counters.set_lease(row, lease);
-            let own = counters.view(row).map_or(0, |view| view.own);
+            cx.counters.set_lease(row, lease);
+            let own = cx.counters.view(row).map_or(0, |view| view.own);
             let unused = lease.ceiling.saturating_sub(own);
             if let Verdict::Exhausted { most } = grant.verdict {
-                counters.waiting().remain(row, most.saturating_sub(own));
+                cx.counters.waiting().remain(row, most.saturating_sub(own));
             }
             if lease.ceiling > reading.lease.ceiling {
-                counters.waiting().rights_came(row, unused);
+                cx.counters.waiting().rights_came(row, unused);
             }
         }
         let trigger = match grant.verdict {
             Verdict::Recall { keep, preempts } => Trigger::Recall { from, keep, preempts },
             _ => Trigger::Demand,
         };
-        self.review(peers, counters, row, trigger, now);
+        self.review(cx, row, trigger);
     }
 
     /// Denies the waiting requests that the limit has no room for, and reports to the arbiter if necessary.
-    pub(crate) fn review(
-        &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
-        row: RowRef,
-        trigger: Trigger,
-        now: Now,
-    ) {
-        let nodes = counters.lead().of();
+    pub(crate) fn review(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: Trigger) {
+        let nodes = cx.counters.lead().of();
         let is_recall = matches!(trigger, Trigger::Recall { .. });
-        let reading = counters
-            .leased_row(row, now.wall)
-            .filter(|_| is_recall || !counters.lead().is_free());
+        let reading = cx
+            .counters
+            .leased_row(row, cx.now.wall)
+            .filter(|_| is_recall || !cx.counters.lead().is_free());
         let Some(reading) = reading else {
             // The row is gone, or leases no longer apply to it: the requests decide again.
             self.holdings.set_timer(row, None);
-            return counters.waiting().rights_came(row, u64::MAX);
+            return cx.counters.waiting().rights_came(row, u64::MAX);
         };
-        counters.waiting().remain(row, reading.left());
-        let usage = usage_of(counters, row, &reading);
+        cx.counters.waiting().remain(row, reading.left());
+        let usage = usage_of(cx.counters, row, &reading);
         let is_low = size::is_low(
             usage.count,
             reading.lease.ceiling,
@@ -187,35 +173,33 @@ impl WindowLeases {
             return;
         }
         if trigger == Trigger::Retry && usage.demand.covered > 0 {
-            counters.waiting().rights_came(row, reading.unused());
+            cx.counters.waiting().rights_came(row, reading.unused());
         }
-        self.report(peers, counters, row, (reading, usage), trigger, now);
+        self.report(cx, row, (reading, usage), trigger);
     }
 
     fn report(
         &mut self,
-        peers: &mut Peers,
-        counters: &Counters,
+        cx: &mut Context<'_>,
         row: RowRef,
         (mut reading, mut usage): (LeasedRow, Usage),
         trigger: Trigger,
-        now: Now,
     ) {
         let (key, serials) = (reading.view.key, &mut self.serials);
-        let arbiter = peers.arbiter(key.key);
-        let holding = self.holdings.touch(row, now.monotonic, || Holding {
+        let arbiter = cx.peers.arbiter(key.key);
+        let holding = self.holdings.touch(row, cx.now.monotonic, || Holding {
             account: Account::open(reading.lease.ceiling, serials),
             arbiter,
             attempts: 0,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             // This voids the outstanding request and the grants in transit. The new arbiter has no ledger.
-            holding.account = Account::open(ceiling_without_ledger(counters, &reading), serials);
+            holding.account = Account::open(ceiling_without_ledger(cx.counters, &reading), serials);
             holding.attempts = 0;
         }
         let account = &mut holding.account;
         if reading.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
-            && counters.lease(row).is_some()
+            && cx.counters.lease(row).is_some()
         {
             // A change of the rules has lowered the lease.
             *account = Account::open(reading.lease.ceiling.max(usage.count), serials);
@@ -230,15 +214,16 @@ impl WindowLeases {
             _ if usage.demand.uncovered > 0 && !had_request => account.release(usage.covered(), serials),
             _ => {}
         }
-        if counters
+        if cx
+            .counters
             .lease(row)
             .is_none_or(|lease| lease.ceiling != account.lease())
         {
             reading.lease.ceiling = account.lease();
-            counters.set_lease(row, reading.lease);
+            cx.counters.set_lease(row, reading.lease);
             // Requests may have used the higher lease until now.
-            reading.view.own = counters.view(row).map_or(usage.count, |view| view.own);
-            usage = usage_of(counters, row, &reading);
+            reading.view.own = cx.counters.view(row).map_or(usage.count, |view| view.own);
+            usage = usage_of(cx.counters, row, &reading);
         }
         let lacks = usage.demand.uncovered > 0;
         let asks = account.needs_request(&usage)
@@ -259,7 +244,7 @@ impl WindowLeases {
         let answer = recaller.map(|to| (to, account.report(&usage, false, serials)));
         let request = asks.then(|| (arbiter, account.report(&usage, true, serials)));
         holding.attempts += u32::from(trigger == Trigger::Retry);
-        let retry_at = now.monotonic + backoff(peers.retry_interval(arbiter), holding.attempts);
+        let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.attempts);
         let is_active = holding.account.has_request() || usage.demand.covered > 0 || lacks;
         let running = self
             .holdings
@@ -268,17 +253,17 @@ impl WindowLeases {
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
         for (to, report) in answer.into_iter().chain(request) {
-            peers.send(to, key, LeaseMessage::Report(report));
+            cx.peers.send(to, key, LeaseMessage::Report(report));
         }
     }
 
     /// Closes idle accounts. Their leases stay, within the bound that an arbiter derives from the count.
-    pub(crate) fn close_idle_accounts(&mut self, peers: &Peers, counters: &Counters, now: Now) {
-        let cutoff = now.monotonic.saturating_sub(peers.timeout());
+    pub(crate) fn close_idle_accounts(&mut self, cx: &mut Context<'_>) {
+        let cutoff = cx.now.monotonic.saturating_sub(cx.peers.timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
-            if let Some(reading) = counters.leased_row(row, now.wall) {
-                let ceiling = ceiling_without_ledger(counters, &reading);
-                counters.set_lease(row, Lease { ceiling, others: 0 });
+            if let Some(reading) = cx.counters.leased_row(row, cx.now.wall) {
+                let ceiling = ceiling_without_ledger(cx.counters, &reading);
+                cx.counters.set_lease(row, Lease { ceiling, others: 0 });
             }
         }
     }

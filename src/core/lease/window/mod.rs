@@ -19,10 +19,10 @@ use std::time::Duration;
 use self::account::Serials;
 use self::holder::{Holding, Trigger};
 use self::ledger::Ledger;
-use super::peers::peer_set::Peers;
+use super::peers::Context;
 use super::timed_table::Table;
-use crate::table::{Counters, RowRef};
-use weir_rules::{Now, RowKey};
+use crate::table::RowRef;
+use weir_rules::RowKey;
 
 /// The window leases of one node, as a holder and as an arbiter.
 #[derive(Default)]
@@ -36,17 +36,17 @@ pub(super) struct WindowLeases {
 
 impl WindowLeases {
     /// Retransmits requests and recalls.
-    pub(super) fn handle_timeout(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
-        for row in self.holdings.due(now.monotonic) {
-            self.review(peers, counters, row, Trigger::Retry, now);
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        for row in self.holdings.due(cx.now.monotonic) {
+            self.review(cx, row, Trigger::Retry);
         }
-        self.unallocated.extend(self.ledgers.due(now.monotonic));
+        self.unallocated.extend(self.ledgers.due(cx.now.monotonic));
     }
 
     /// The members, their conditions or the arbiters may have changed.
-    pub(super) fn review_all(&mut self, peers: &mut Peers, counters: &Counters, now: Now) {
+    pub(super) fn review_all(&mut self, cx: &mut Context<'_>) {
         for row in self.holdings.due(Duration::MAX) {
-            self.handle_demand(peers, counters, row, now);
+            self.handle_demand(cx, row);
         }
         self.unallocated.extend(self.ledgers.due(Duration::MAX));
     }
