@@ -21,18 +21,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use cpu_time::CpuTime;
 use criterion::{Criterion, criterion_group, criterion_main};
 use dashmap::DashMap;
 use governor::{Quota, RateLimiter};
-use weir_core::limit::Significance;
-use weir_core::limit::{
-    Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Outcome, Period, RowKey, Rule, Shares,
-    SyncMode, UnixMillis, Window,
+use weir_core::bounded::Shares;
+use weir_core::decide::{Charge, Limiter, Outcome};
+use weir_core::{
+    Hits, Identity, IdentityHasher, KeyHash, Period, RowKey, Rule, Significance, SyncMode, UnixMillis, Window,
 };
 
 #[path = "support/cpu_time.rs"]
 mod cpu_time;
-use cpu_time::CpuTime;
 
 const KEYS: u32 = 1_000_000;
 const NOW: UnixMillis = UnixMillis(1_700_000_000_000);

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use weir_cluster::{Cluster, ClusterHandle};
 use weir_config::Config;
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, RowKey, UnixMillis};
+use weir_core::decide::{Charge, Limiter};
 use weir_core::replica::{Generation, ReplicaId};
+use weir_core::{Hits, KeyHash, RowKey, UnixMillis};
 
 /// Changes measured for each kind of key.
 const CHANGES: u32 = 1_000;

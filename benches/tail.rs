@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir_core::limit::{Hits, KeyHash, Rule, SyncMode, UnixMillis};
+use weir_core::{Hits, KeyHash, Rule, SyncMode, UnixMillis};
 use weir_sim::{World, WorldConfig};
 
 #[path = "support/machine.rs"]

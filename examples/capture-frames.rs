@@ -19,11 +19,11 @@ use weir_cluster::crypto::keyring::Keyring;
 use weir_cluster::crypto::seal::Envelope;
 use weir_cluster::transport::fragment;
 use weir_core::bounded::{Membership, ShareTable};
-use weir_core::limit::Significance;
-use weir_core::limit::{Charge, CountBy, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis};
+use weir_core::decide::{Charge, Limiter};
+use weir_core::gossip::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
+use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
-use weir_core::replication::{Replication, ReplicationConfig};
+use weir_core::{CountBy, Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis};
 
 /// That of the fuzz target `replication`, so that the rows of the seeds are in time there.
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);

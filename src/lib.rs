@@ -274,25 +274,31 @@ pub mod kong {
 
 #[doc(hidden)]
 pub mod limit {
-    pub use weir_core::limit::{
-        Adjustment, Admission, AdmissionEnd, Algorithm, Amendment, Ban, BanStats, Charge, Combination,
-        CountBy, CounterStats, Counters, Decision, DenialReason, DeniedAnswer, DeniedKey, DeniedKeys, Due,
-        FailPolicy, FormText, HeaderNames, HeaderSettings, HeaderStyle, Hits, Identity, IdentityHasher,
-        IpPrefixes, KeyHash, KeyLoad, KeyNames, KeyUsage, Lead, Limit, LimitKind, Limiter, Missing, Networks,
-        NoShares, Now, Outcome, Overflow, Period, Permit, Policy, Pulse, RequestHits, Reservation,
-        ResetError, RowKey, RowRef, RowView, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Rules,
-        Shares, Short, Statuses, SyncMode, TableFull, UnixMillis, WaitLimits, Waiting, WaitingRoom,
-        WaitingStats, Who, Window, WindowLimit, WindowState, Windows, WithoutShare, Woken, without_parameter,
+    pub use weir_config::WithoutShare;
+    pub use weir_core::bounded::{NoShares, Shares};
+    pub use weir_core::clients::{DeniedKey, DeniedKeys, KeyNames};
+    pub use weir_core::decide::{
+        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason, Due,
+        HeaderNames, KeyLoad, KeyUsage, Limiter, Networks, Outcome, Reservation, ResetError, Rules,
+        WaitLimits, Waiting, WaitingRoom, WaitingStats, WindowState, Woken,
+    };
+    pub use weir_core::lease::{Lead, Permit, Pulse};
+    pub use weir_core::table::{CounterStats, Counters, Policy, RowRef, RowView, Short, TableFull};
+    pub use weir_core::{
+        Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings, HeaderStyle,
+        Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, Missing, Now, Overflow,
+        Period, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Statuses,
+        SyncMode, UnixMillis, Who, Window, WindowLimit, Windows, without_parameter,
     };
 
     pub mod headers {
-        pub use weir_core::limit::headers::{
-            FieldSink, HeaderNames, HeaderSettings, HeaderStyle, X_WEIR_DENIED, apply, explanation, tell,
-        };
+        pub use weir_core::decide::HeaderNames;
+        pub use weir_core::decide::headers::{FieldSink, X_WEIR_DENIED, apply, explanation, tell};
+        pub use weir_core::{HeaderSettings, HeaderStyle};
     }
 
     pub mod significance {
-        pub use weir_core::limit::Significance;
+        pub use weir_core::Significance;
     }
 }
 
@@ -367,21 +373,23 @@ pub mod replica {
 
 #[doc(hidden)]
 pub mod replication {
-    pub use weir_core::replication::{
-        AuditReading, Claim, Excess, ExcessTotal, FrameError, Kept, LeaseHealth, LinkHealth, LinkState,
-        PeerStatus, Replication, ReplicationConfig, ReplicationStats, TimeNotice, TransferStats, Transmit,
-        WindowAudit, sort_kept,
+    pub use weir_core::bounded::TransferStats;
+    pub use weir_core::gossip::{
+        AuditReading, Claim, Excess, ExcessTotal, FrameError, Kept, LinkHealth, LinkState, PeerStatus,
+        Replication, ReplicationConfig, ReplicationStats, TimeNotice, Transmit, WindowAudit, sort_kept,
     };
+    pub use weir_core::lease::LeaseHealth;
 
     pub mod codec {
-        pub use weir_core::replication::codec::{
+        pub use weir_core::gossip::FrameError;
+        pub use weir_core::gossip::codec::{
             Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
             Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
             FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
-            FRAME_VERSION_RIGHTS, Frame, FrameError, GRANTS_MAX, Grant, Interval, Received, Transfer,
-            TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_bytes,
-            digest_bytes, encode, encode_as, encode_confirmations, entry_bytes, frame_bytes, grants_bytes,
-            group_bytes, has_confirmations, has_leases, row_bytes, transfer_bytes,
+            FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval, Received, Transfer, TransferKind,
+            VERSION_MAX, Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_bytes, digest_bytes,
+            encode, encode_as, encode_confirmations, entry_bytes, frame_bytes, grants_bytes, group_bytes,
+            has_confirmations, has_leases, row_bytes, transfer_bytes,
         };
     }
 }

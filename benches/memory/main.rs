@@ -20,13 +20,12 @@ use std::time::{Duration, Instant};
 
 use ledger::Ledger;
 use serde_json::json;
-use weir_core::limit::Significance;
-use weir_core::limit::{
-    Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Now, Outcome, RowKey, Rule, SyncMode,
-    UnixMillis,
-};
+use weir_core::decide::{Charge, Limiter, Outcome};
+use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::{Replication, ReplicationConfig};
+use weir_core::{
+    Hits, Identity, IdentityHasher, KeyHash, Now, RowKey, Rule, Significance, SyncMode, UnixMillis,
+};
 
 #[global_allocator]
 static LEDGER: Ledger = Ledger::new();

@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use weir_cluster::Flusher;
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Outcome, RowKey};
-
 use super::node::wall;
 use super::{Setting, monotonic};
+use serde_json::{Value, json};
+use weir_cluster::Flusher;
+use weir_core::decide::{Charge, Limiter, Outcome};
+use weir_core::{Hits, KeyHash, RowKey};
 
 /// The loaded keys: as many as are changed in so many ticks.
 pub(crate) const LOAD_POOL_TICKS: u32 = 10;

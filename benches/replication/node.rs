@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use serde_json::{Value, json};
-use weir_cluster::{Cluster, ClusterHandle};
-use weir_config::Config;
-use weir_core::limit::{Limiter, UnixMillis};
-use weir_core::replica::{Generation, ReplicaId};
-
 use super::load::{LOAD_POOL_TICKS, Load, SAMPLE_POOL};
 use super::memory::own_bytes;
 use super::threads::processor_time;
 use super::{Setting, argument, monotonic};
+use serde_json::{Value, json};
+use weir_cluster::{Cluster, ClusterHandle};
+use weir_config::Config;
+use weir_core::UnixMillis;
+use weir_core::decide::Limiter;
+use weir_core::replica::{Generation, ReplicaId};
 
 /// The load comes, and peers are looked at, in steps of this length: what is measured is late by half of it.
 const STEP: Duration = Duration::from_millis(4);

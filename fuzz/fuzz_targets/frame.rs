@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_core::replication::codec::{
+use weir_core::gossip::codec::{
     Body, COUNT_MAX, Delta, Frame, GRANTS_MAX, Transfer, TransferKind, decode, decode_confirmations, encode,
     encode_confirmations, has_confirmations,
 };

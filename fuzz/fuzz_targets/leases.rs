@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use weir_core::limit::Significance;
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis, WaitLimits};
+use weir_core::decide::{Charge, Limiter, WaitLimits};
+use weir_core::gossip::codec::FRAME_VERSION_LEASES;
+use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::codec::FRAME_VERSION_LEASES;
-use weir_core::replication::{Replication, ReplicationConfig};
+use weir_core::{Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis};
 
 const NAMES: [u8; 3] = *b"abc";
 /// The start 0 and the length 1,000 as variable-length integers.

@@ -19,10 +19,10 @@ use arbitrary::Unstructured;
 use input::{Op, Peers};
 use libfuzzer_sys::fuzz_target;
 use weir_core::bounded::{Membership, ShareTable};
-use weir_core::limit::Significance;
-use weir_core::limit::{Charge, CountBy, Hits, Limiter, Now, RowRef, Rule, SyncMode, UnixMillis};
-use weir_core::replication::codec;
-use weir_core::replication::{Replication, ReplicationConfig};
+use weir_core::decide::{Charge, Limiter};
+use weir_core::gossip::{Replication, ReplicationConfig, codec};
+use weir_core::table::RowRef;
+use weir_core::{CountBy, Hits, Now, Rule, Significance, SyncMode, UnixMillis};
 use weir_fuzz::{Counting, live_bytes};
 
 #[global_allocator]

@@ -3,7 +3,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use weir_cluster::snapshot::Reader;
-use weir_core::replication::codec::{COUNT_MAX, GRANTS_MAX};
+use weir_core::gossip::codec::{COUNT_MAX, GRANTS_MAX};
 
 fuzz_target!(|bytes: &[u8]| {
     let Ok(mut reader) = Reader::new(bytes) else {

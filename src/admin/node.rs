@@ -10,11 +10,13 @@ use async_trait::async_trait;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
-use weir_core::limit::clients::{Answer, Question};
-use weir_core::limit::{KeyHash, Limiter, Period, RowRef, Rule, SyncMode, UnixMillis, Window, WindowLimit};
+use weir_core::clients::{Answer, Question};
+use weir_core::decide::Limiter;
+use weir_core::gossip::AuditReading;
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::replication::AuditReading;
+use weir_core::table::RowRef;
+use weir_core::{KeyHash, Period, Rule, SyncMode, UnixMillis, Window, WindowLimit};
 
 /// What the admin API shows and steers: this node, as the composition root presents it.
 #[async_trait]

@@ -5,10 +5,9 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use http::Method;
 
-use weir_admin::views::{ModeView, NodeState, NodeView, PeersView};
-use weir_core::limit::SyncMode;
-
 use crate::admin::AdminClient;
+use weir_admin::views::{ModeView, NodeState, NodeView, PeersView};
+use weir_core::SyncMode;
 
 /// How long the switch may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);

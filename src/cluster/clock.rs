@@ -7,8 +7,8 @@
 
 use std::time::{Duration, Instant};
 
-use weir_core::limit::{Now, UnixMillis};
-use weir_core::replication::TimeNotice;
+use weir_core::gossip::TimeNotice;
+use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::{since_epoch, wall_clock};
 use weir_telemetry::log::{info, warn};
 

@@ -1,4 +1,4 @@
-//! Membership, peer discovery, the encrypted UDP transport and snapshots. Drives [`weir_core::replication`].
+//! Membership, peer discovery, the encrypted UDP transport and snapshots. Drives [`weir_core::gossip`].
 //!
 //! In reading order:
 //!

@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use weir_config::{ClusterConfig, Config};
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{info, warn};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::discovery::status::DiscoveryStatus;
 use crate::transport::stats::TransportStats;
-use weir_core::bounded::EscrowReading;
-use weir_core::replication::{AuditReading, PeerStatus, ReplicationStats, TransferStats};
+use weir_core::bounded::{EscrowReading, TransferStats};
+use weir_core::gossip::{AuditReading, PeerStatus, ReplicationStats};
 
 /// A snapshot of the gossip thread, at most a moment old.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -18,8 +18,10 @@ use super::*;
 use crate::crypto::keyring::GossipKey;
 use crate::crypto::seal::Envelope;
 use weir_config::Config;
-use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Limiter, Outcome, SyncMode};
+use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::replica::{Generation, ReplicaId};
+use weir_core::table::CapacityLoss;
+use weir_core::{Hits, KeyHash, SyncMode};
 use weir_telemetry::clock::wall_clock;
 
 const DEADLINE: Duration = Duration::from_secs(20);

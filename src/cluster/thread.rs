@@ -34,11 +34,12 @@ use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
 use weir_core::bounded::RosterConfig;
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
+use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
+use weir_core::gossip::{Replication, ReplicationConfig};
+use weir_core::lease::LeaseHealth;
 use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
 use weir_core::replica::ReplicaId;
-use weir_core::replication::codec::FRAME_BYTES_SENT_MAX;
-use weir_core::replication::{LeaseHealth, Replication, ReplicationConfig};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 

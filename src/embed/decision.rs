@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use weir_core::limit::{self, Charge, DenialReason, Outcome, WindowState};
+use weir_core::decide;
+use weir_core::decide::{Charge, DenialReason, Outcome, WindowState};
 
 /// The result of [`RateLimiter::check`](crate::RateLimiter::check).
 ///
@@ -33,7 +34,7 @@ pub enum Denial {
 }
 
 impl Decision {
-    pub(crate) fn new(decision: &limit::Decision, charges: &[Charge]) -> Self {
+    pub(crate) fn new(decision: &decide::Decision, charges: &[Charge]) -> Self {
         let window = match decision.outcome {
             Outcome::Admitted => decision.windows.iter().min_by_key(|window| window.remaining),
             Outcome::Denied { window } => decision.windows.get(window),
@@ -82,7 +83,7 @@ impl Decision {
 }
 
 impl Denial {
-    fn new(denier: &WindowState, decision: &limit::Decision, charges: &[Charge]) -> Self {
+    fn new(denier: &WindowState, decision: &decide::Decision, charges: &[Charge]) -> Self {
         let is_too_small = |state: &WindowState| {
             let exceeds =
                 |charge: &Charge| charge.rule == state.rule && u64::from(charge.hits.get()) > state.limit;

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weir_config::Config;
-use weir_core::limit::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, Rules, Statuses};
-
 use crate::Error;
+use weir_config::Config;
+use weir_core::decide::Rules;
+use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, Statuses};
 
 /// The configured rules by name, with the reason for those that only the gateway can enforce.
 pub(crate) struct RuleSet(HashMap<String, Result<Arc<KeyedRule>, String>>);
@@ -130,7 +130,7 @@ impl KeyedRule {
 
 /// Returns the reason as the error if `rule` would not be enforced as written.
 fn require_support(rule: &Rule, config: &Config) -> Result<(), String> {
-    use CountBy::{All, Claim, Consumer, Cookie, Header, Ip};
+    use weir_core::CountBy::{All, Claim, Consumer, Cookie, Header, Ip};
     if !matches!(
         rule.count_by,
         Ip | Header(_) | Cookie(_) | Consumer | Claim(_) | All

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use weir_core::limit::{SyncMode, WindowLimit};
-
+use weir_core::{SyncMode, WindowLimit};
 use weir_sim::Pattern;
 
 pub use crate::compare::CompareArgs;

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 
 use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
-use weir_core::limit::{UnixMillis, WindowLimit};
+use weir_core::{UnixMillis, WindowLimit};
 use weir_telemetry::clock::wall_clock;
 
 /// Counts and sets the time to live in one atomic step and one round trip.

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets};
 
-use weir_core::limit::{SyncMode, WindowLimit};
-
 use super::args::SimArgs;
+use weir_core::{SyncMode, WindowLimit};
 use weir_sim::{Plan, PlanOutcome, PlanReport};
 
 /// The default of `--delay`.

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_config::Config;
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::problem::Problem;
 

@@ -21,7 +21,7 @@ use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_config::Config;
-use weir_core::limit::{IdentityHasher, UnixMillis, Window};
+use weir_core::{IdentityHasher, UnixMillis, Window};
 use weir_io::sockets::raise_descriptor_limit;
 use weir_node::memory::deferred_drop;
 use weir_node::{Node, Startup};

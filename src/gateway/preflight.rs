@@ -8,7 +8,7 @@ use weir_cluster::snapshot::Place;
 use weir_cluster::{ClusterError, check_keys};
 use weir_config::request::path::EscapedSlashes;
 use weir_config::{AccessLogPath, Config, RouteAction};
-use weir_core::replication::codec::FRAME_VERSION_LEASES;
+use weir_core::gossip::codec::FRAME_VERSION_LEASES;
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
 

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use weir_cluster::{ClusterStatus, Member, Presence};
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
+use weir_core::gossip::PeerStatus;
 use weir_core::replica::ReplicaId;
-use weir_core::replication::PeerStatus;
 
 /// A node ID and the generation of one of its runs.
 pub type Incarnation = (String, u64);

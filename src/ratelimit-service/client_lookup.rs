@@ -6,9 +6,8 @@ use std::net::IpAddr;
 use thiserror::Error;
 use weir_config::Config;
 use weir_config::request::path::{PathError, RequestPath};
-use weir_core::limit::{
-    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limiter, RowKey, Rule, UnixMillis,
-};
+use weir_core::decide::{Charge, Limiter};
+use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, RowKey, Rule, UnixMillis};
 
 /// The clients of a node, by its configuration and by what it has counted.
 #[derive(Clone, Copy)]

@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use crate::descriptors::tree::{Descriptor, Entry, Tree};
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 use weir_telemetry::clock::wall_clock;
 
 /// Most keys that contain values from requests. Further ones are counted under the configured key.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use weir_core::limit::{Rules, UnixMillis};
+use weir_core::UnixMillis;
+use weir_core::decide::Rules;
 use weir_node::DecisionCounts;
 use weir_node::admission::{ConfirmationWaits, LATENCY_BUCKETS, WaitEnd, WaitLog};
 use weir_telemetry::clock::wall_clock;

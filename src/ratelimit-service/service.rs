@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 use weir_config::Config;
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
 use weir_node::admission::OnDue;
 
 /// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.

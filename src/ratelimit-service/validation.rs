@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use weir_core::limit::Hits;
+use weir_core::Hits;
 
 /// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;

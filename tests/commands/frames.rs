@@ -7,13 +7,12 @@ mod describe;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use weir_core::replication::FrameError;
-use weir_core::replication::codec::{
+use describe::describe;
+use weir_core::gossip::FrameError;
+use weir_core::gossip::codec::{
     Body, Delta, FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, TransferKind, decode,
     encode_as,
 };
-
-use describe::describe;
 
 fn captured(version: u8) -> Vec<(PathBuf, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));

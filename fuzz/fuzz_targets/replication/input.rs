@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
 use weir_core::bounded::{Answer, Ask, replica_hash};
-use weir_core::limit::{KeyHash, RowKey, Rule, RuleId, UnixMillis, Window};
-use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::codec::{
-    self, Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval,
-    Received, Transfer, TransferKind,
+use weir_core::gossip::codec;
+use weir_core::gossip::codec::{
+    Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval, Received,
+    Transfer, TransferKind,
 };
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::{KeyHash, RowKey, Rule, RuleId, UnixMillis, Window};
 
 /// Where every run starts; that of the simulator, whose frames are among the seeds.
 pub const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);

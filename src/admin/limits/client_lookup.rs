@@ -1,21 +1,20 @@
 //! Looks up one client by name: its keys, its tier, and the state of each of its limits.
 
-use super::occupancy::{Usage, peek};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::Arc;
-
 use super::client_overrides;
 use super::counter_rows::{Sweeps, row_view};
 use super::family::Family;
+use super::occupancy::{Usage, peek};
 use super::peer_state::{Survey, question_about};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
-use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
-use weir_core::limit::{
-    CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use weir_core::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
+use weir_core::decide::{Limiter, WindowState};
+use weir_core::table::RowRef;
+use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
 
 /// The most keys of one name that are looked at. A client of `ip+path` has one for each path.
 const MATCHES_MAX: usize = 10_000;

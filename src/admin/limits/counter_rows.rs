@@ -7,10 +7,10 @@ use super::family::Family;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
 use tokio::sync::Semaphore;
-use weir_core::limit::{
-    Counters, KeyHash, Limiter, Period, RowKey, RowView, Rule, RuleId, Rules, UnixMillis,
-};
+use weir_core::decide::{Limiter, Rules};
 use weir_core::readings::{RowCount, RowCounts};
+use weir_core::table::{Counters, RowView};
+use weir_core::{KeyHash, Period, RowKey, Rule, RuleId, UnixMillis};
 
 /// The counters of this many earlier resets of one client are recognized.
 const RESETS_MAX: u64 = 1_000;
@@ -107,7 +107,7 @@ impl<'r> Owners<'r> {
             resets,
             is_current: earlier == resets,
         };
-        let family = self.families.get(weir_core::limit::clients::family_name(rule))?;
+        let family = self.families.get(weir_core::clients::family_name(rule))?;
         if let Some((place, tier)) = family.tracked(self.limiter, key, time) {
             if self.limiter.clients().counter_id(place, period) == Some(row.rule) {
                 (owner.place, owner.rule) = (place, tier);

@@ -2,8 +2,9 @@
 
 use crate::Refused;
 use std::collections::HashMap;
-use weir_core::limit::clients::{family_name, tier_id};
-use weir_core::limit::{KeyHash, Limiter, Rule, Rules, UnixMillis};
+use weir_core::clients::{family_name, tier_id};
+use weir_core::decide::{Limiter, Rules};
+use weir_core::{KeyHash, Rule, UnixMillis};
 
 /// A rule with its tiers.
 pub(crate) struct Family<'r> {

@@ -1,13 +1,10 @@
 //! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
 
-use std::collections::BTreeMap;
-use weir_core::limit::Hits;
-
 use super::peer_state::{Load, Survey};
 use crate::views::{LimitView, rfc3339};
-use weir_core::limit::{
-    Charge, KeyHash, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState,
-};
+use std::collections::BTreeMap;
+use weir_core::decide::{Charge, Limiter, WindowState};
+use weir_core::{Hits, KeyHash, LimitKind, Period, Rule, UnixMillis, WindowLimit};
 
 /// The usage of one limit other than a window by one key.
 #[derive(Clone, Copy, Debug)]

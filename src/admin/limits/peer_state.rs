@@ -6,8 +6,9 @@ use std::sync::Arc;
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{NodeTraffic, TrafficView};
-use weir_core::limit::clients::{Question, tier_id};
-use weir_core::limit::{KeyHash, Limiter, UnixMillis, Window};
+use weir_core::clients::{Question, tier_id};
+use weir_core::decide::Limiter;
+use weir_core::{KeyHash, UnixMillis, Window};
 
 /// The use of a bucket, a concurrency limit and a queue by one key.
 #[derive(Clone, Copy, Debug, Default)]

@@ -7,8 +7,8 @@ use super::occupancy::Usage;
 use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
 use crate::{Node, Refused};
-use weir_core::limit::WindowLimit;
-use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
+use weir_core::WindowLimit;
+use weir_core::clients::{ClientId, OverrideKind, family_id};
 
 /// Returns the effect of `windows` on the current clients of `rule`.
 ///

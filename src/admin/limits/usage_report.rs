@@ -16,7 +16,8 @@ use super::usage_rows::Entry;
 use crate::node::{Completeness, admin_of};
 use crate::views::{UsagePage, UsageRow, rfc3339};
 use crate::{Node, Refused};
-use weir_core::limit::{CountBy, KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
+use weir_core::decide::{Limiter, Rules};
+use weir_core::{CountBy, KeyHash, Period, Rule, UnixMillis, Window};
 
 /// The default and the largest number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;

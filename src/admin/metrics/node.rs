@@ -2,10 +2,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_core::limit::SyncMode;
-use weir_telemetry::metrics::{Metric, counter, gauge};
-
 use super::Metrics;
+use weir_core::SyncMode;
+use weir_telemetry::metrics::{Metric, counter, gauge};
 
 const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
 

@@ -1,9 +1,9 @@
 //! One snapshot of everything that a node measures.
 
-use weir_core::bounded::EscrowReading;
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
+use weir_core::bounded::{EscrowReading, TransferStats};
+use weir_core::gossip::ReplicationStats;
 use weir_core::readings::SnapshotReading;
-use weir_core::replication::{ReplicationStats, TransferStats};
 use weir_telemetry::metrics::HistogramReading;
 
 /// One reading of everything that a node measures. Counts are totals since its start.

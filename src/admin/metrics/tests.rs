@@ -1,8 +1,7 @@
 use super::*;
-use weir_core::bounded::EscrowReading;
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
+use weir_core::bounded::{EscrowReading, TransferStats};
 use weir_core::readings::SnapshotReading;
-use weir_core::replication::TransferStats;
 
 fn line_of<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find(|line| line.starts_with(start))

@@ -1,7 +1,7 @@
 //! The bodies of `/v1/peers`, `/v1/mode` and `/v1/roster`.
 
 use serde::{Deserialize, Serialize};
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 use weir_node::peers::NodeView;
 
 /// `GET /v1/peers`: this node and the others it knows.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 
 /// One rule in force: an element of `rules` in `GET /v1/limits`, and the answer to `GET`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.

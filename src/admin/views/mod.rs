@@ -12,7 +12,7 @@ mod cluster;
 mod limits;
 mod status;
 
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 
 pub use bans::{BanView, BansView, UnbanView};
 pub use clients::{

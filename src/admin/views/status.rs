@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 use weir_node::peers::NodeView;
 use weir_telemetry::problem::{Finding, Urgency};
 

@@ -7,7 +7,7 @@ use crate::args::admin_node::AdminNode;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use std::path::PathBuf;
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 use weir_core::replica::NodeId;
 #[cfg(feature = "experiments")]
 use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};

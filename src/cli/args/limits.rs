@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::AdminNode;
-use weir_core::limit::{Money, RuleError, WindowLimit};
+use weir_core::{Money, RuleError, WindowLimit};
 
 /// Validates a limit, and returns its canonical text. Dollars remain, because only the node knows whether the rule counts money.
 fn limit(text: &str) -> Result<String, RuleError> {

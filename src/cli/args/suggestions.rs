@@ -48,7 +48,7 @@ fn missing_flag(word: &str) -> Option<String> {
         flag if flag.starts_with('-') => return None,
         "true" | "false" => format!("a boolean flag takes its value after `=`, as in `--log-json={word}`"),
         url if url.contains("://") => format!("to set the upstream, use `--upstream {url}`"),
-        limit if limit.parse::<weir_core::limit::WindowLimit>().is_ok() => {
+        limit if limit.parse::<weir_core::WindowLimit>().is_ok() => {
             format!("to set a rate limit, use `--limit {limit}`")
         }
         file => format!(

@@ -46,9 +46,8 @@ fn report(answer: &ModeView, nodes: usize, noun: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::limit::SyncMode;
-
     use super::*;
+    use weir_core::SyncMode;
 
     #[test]
     fn its_answer_says_where_the_mode_is_in_force_and_from_when_on() {

@@ -136,7 +136,7 @@ fn state(row: &NodeStatusView) -> &'static str {
 mod tests {
     use super::*;
     use weir_admin::views::{FindingView, NodeView};
-    use weir_core::limit::SyncMode;
+    use weir_core::SyncMode;
 
     fn node(name: &str, ready: Option<bool>) -> NodeStatusView {
         NodeStatusView {

@@ -254,7 +254,7 @@ mod tests {
     use super::*;
     use crate::args::{Cli, Command};
     use weir_config::RouteMatch;
-    use weir_core::limit::SyncMode;
+    use weir_core::SyncMode;
 
     fn run_args(args: &[&str]) -> RunArgs {
         match Cli::try_parse_from(["weir", "run"].iter().chain(args))

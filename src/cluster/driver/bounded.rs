@@ -9,10 +9,11 @@ use crate::membership::task::MembershipCommand;
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
 use weir_core::bounded::{Escrow, EscrowReading, EscrowStatus, ForgetError, RosterConfig, ShareTable};
-use weir_core::limit::{Limiter, Now, UnixMillis};
+use weir_core::decide::Limiter;
+use weir_core::gossip::Replication;
 use weir_core::membership::{ModeVersion, View};
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::replication::Replication;
+use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
 /// The module that said it when people began to filter by it.

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
 
-use weir_telemetry::log::{info, warn};
-
 use weir_core::bounded::{Blocked, EscrowStatus, MemberStatus, PeriodStatus};
-use weir_core::limit::{Period, UnixMillis};
 use weir_core::replica::ReplicaId;
+use weir_core::{Period, UnixMillis};
+use weir_telemetry::log::{info, warn};
 
 /// The module that said it when people began to filter by it.
 const TARGET: &str = "weir::cluster::notices";

@@ -22,14 +22,16 @@ use arc_swap::ArcSwap;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot, watch};
 use weir_config::KEPT_WINDOW_MIN;
+use weir_core::Now;
 use weir_core::bounded::{EscrowStatus, ForgetError};
-use weir_core::limit::clients::{Answer, Question};
-use weir_core::limit::{Now, RowRef};
+use weir_core::clients::{Answer, ClientSync, Question, SyncContext};
+use weir_core::gossip::Replication;
+use weir_core::gossip::codec::DeltaRow;
+use weir_core::lease::LeaseHealth;
 use weir_core::membership::View;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::replication::codec::DeltaRow;
-use weir_core::replication::{ClientSync, LeaseHealth, Replication, SyncContext};
+use weir_core::table::RowRef;
 use weir_telemetry::log::{debug, warn};
 
 /// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
@@ -235,7 +237,7 @@ impl Driver {
         true
     }
 
-    /// Sends what the core has ready: what leaves, and when, `weir_core::replication` decides.
+    /// Sends what the core has ready: what leaves, and when, `weir_core::gossip` decides.
     async fn transmit(&mut self) -> bool {
         for _ in 0..TRANSMITS_PER_TURN_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {

@@ -8,9 +8,10 @@ use crate::driver::event_loop::DriverCommand;
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
-use weir_core::limit::{CapacityLoss, UnixMillis, Window};
 use weir_core::membership::{Member, Presence};
 use weir_core::replica::ReplicaId;
+use weir_core::table::CapacityLoss;
+use weir_core::{UnixMillis, Window};
 use weir_telemetry::clock::wall_clock;
 
 /// The losses that can shorten a report.

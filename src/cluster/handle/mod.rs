@@ -25,12 +25,14 @@ use crate::flusher::Flusher;
 use crate::membership::attributes;
 use crate::membership::task::{MembershipCommand, OlderReplicas};
 use weir_core::bounded::EscrowStatus;
-use weir_core::limit::clients::{Answer, Question};
-use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, Windows};
+use weir_core::clients::{Answer, Question};
+use weir_core::decide::Limiter;
+use weir_core::lease::LeaseHealth;
 use weir_core::membership::{LimitChanges, Member, ModeVersion, View};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::replication::LeaseHealth;
+use weir_core::table::RowRef;
+use weir_core::{SyncMode, UnixMillis, Windows};
 use weir_telemetry::problem::Problem;
 
 /// Rows that one request for counts may name.

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use weir_core::limit::{UnixMillis, Window};
 use weir_core::replica::ReplicaId;
+use weir_core::{UnixMillis, Window};
 
 /// The longest text that is read. The bounds below keep a history shorter.
 pub(crate) const BYTES_MAX: usize = 56 << 10;

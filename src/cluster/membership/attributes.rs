@@ -144,10 +144,9 @@ pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
 mod tests {
     use std::collections::HashMap;
 
-    use weir_core::limit::{SyncMode, UnixMillis};
-    use weir_core::membership::{Announcement, ModeVersion};
-
     use super::*;
+    use weir_core::membership::{Announcement, ModeVersion};
+    use weir_core::{SyncMode, UnixMillis};
 
     #[test]
     fn what_a_node_publishes_is_what_its_peers_read() {

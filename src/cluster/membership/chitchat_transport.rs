@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport as ChitchatTransport};
 use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
 use tokio::sync::mpsc;
-use weir_core::limit::{CapacityLoss, Counters};
+use weir_core::table::{CapacityLoss, Counters};
 use weir_telemetry::log::debug;
 
 /// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and

@@ -21,11 +21,12 @@ use chitchat::{
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use weir_config::has_other_identities;
-use weir_core::limit::{Limiter, SyncMode, UnixMillis, Windows};
+use weir_core::decide::Limiter;
 use weir_core::membership::{
     Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, View,
 };
 use weir_core::replica::{NodeId, ReplicaId};
+use weir_core::{SyncMode, UnixMillis, Windows};
 use weir_telemetry::log::{debug, error, info, warn};
 
 /// How long chitchat knows the dead; for half of it, it tells of them. A node that hears of one begins to count anew,

@@ -13,10 +13,10 @@ use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::sync::PoisonError;
 
-use weir_core::limit::{Limiter, UnixMillis};
-
 use super::file::{SignedFile, remove_if_present};
 use super::{SnapshotError, Store, format};
+use weir_core::UnixMillis;
+use weir_core::decide::Limiter;
 
 const CLIENTS: &str = ".clients";
 const CHANGES: &str = ".changes";
@@ -26,7 +26,7 @@ const BATCH_BYTES_MAX: usize = 32 << 10;
 /// Further changes go to `.clients`, which bounds the cost of each: this many take about 100 kB.
 const CHANGES_MAX: u64 = 1_000;
 
-/// The [`override_versions`](weir_core::limit::clients::Clients::override_versions) that are on disk.
+/// The [`override_versions`](weir_core::clients::Clients::override_versions) that are on disk.
 #[derive(Default)]
 pub(super) struct SavedVersions {
     in_clients: [u64; 2],
@@ -112,13 +112,12 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
 mod tests {
     use std::collections::BTreeSet;
 
-    use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
-    use weir_core::limit::clients::{ClientId, Override, OverrideKind};
-    use weir_core::limit::{KeyHash, RuleId, Significance, SyncMode};
-
     use super::*;
     use crate::snapshot::Place;
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+    use weir_core::clients::{ClientId, Override, OverrideKind};
+    use weir_core::{KeyHash, RuleId, Significance, SyncMode};
 
     #[test]
     fn every_saved_change_survives_a_crash() {

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use ring::hmac;
 
-use super::SnapshotError;
-use super::format::{self, Head, Reader, Writer};
+use super::format::{Head, Reader, Writer};
+use super::{SnapshotError, format};
 use weir_config::Config;
+use weir_core::gossip::codec::DeltaRow;
 use weir_core::replica::NodeId;
-use weir_core::replication::codec::DeltaRow;
 
 /// Largest file: some thirty million counts. Beyond it the rest is left out, and the log says so.
 const BYTES_MAX: u64 = 1 << 30;
@@ -255,7 +255,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use weir_core::limit::UnixMillis;
+    use weir_core::UnixMillis;
 
     fn head(written_at: u64) -> Head {
         Head {

@@ -14,10 +14,10 @@ use std::io::{self, Read, Write};
 use ring::hmac;
 
 use super::SnapshotError;
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
+use weir_core::gossip::codec::{Body, Delta, DeltaRow, FRAME_BYTES_MAX, Frame, Interval};
+use weir_core::gossip::{codec, sort_kept};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
-use weir_core::replication::codec::{self, Body, Delta, DeltaRow, FRAME_BYTES_MAX, Frame, Interval};
-use weir_core::replication::sort_kept;
 
 const MAGIC: &[u8; 16] = b"weir snapshot 1\n";
 /// Bytes of the checksum.
@@ -205,8 +205,8 @@ pub(super) fn sized(bytes: &mut impl Read, most: usize) -> Result<Vec<u8>, Snaps
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use weir_core::limit::{KeyHash, RowKey, RuleId, Window};
-    use weir_core::replication::codec::{COUNT_MAX, GRANTS_MAX, Grant};
+    use weir_core::gossip::codec::{COUNT_MAX, GRANTS_MAX, Grant};
+    use weir_core::{KeyHash, RowKey, RuleId, Window};
 
     const DAY: Window = Window {
         start: UnixMillis(1_767_571_200_000),

@@ -7,11 +7,10 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 
-use weir_core::limit::UnixMillis;
-use weir_core::replica::ReplicaId;
-
 use super::{SnapshotError, Store, format};
 use crate::history::{BYTES_MAX, History};
+use weir_core::UnixMillis;
+use weir_core::replica::ReplicaId;
 
 const HISTORY: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";

@@ -12,9 +12,9 @@ use super::file::{Draft, Place, Written};
 use super::format::Head;
 use super::{PREVIOUS, SnapshotError, Store};
 use crate::ClusterHandle;
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
+use weir_core::gossip::codec::DeltaRow;
 use weir_core::readings::SnapshotReading;
-use weir_core::replication::codec::DeltaRow;
 
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
 const SOON: Duration = Duration::from_secs(1);

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use clap::Error;
-use weir_cli::args as current;
-
 use super::unsupported;
 use crate::cli::args::AdminNode;
 use crate::compat::Convert;
-use crate::limit::WindowLimit;
+use clap::Error;
+use weir_cli::args as current;
+use weir_core::WindowLimit;
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug)]

@@ -5,16 +5,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use crate::rule::KeyedRule;
 use http::HeaderName;
 use http::request::Parts;
 use ipnet::IpNet;
 use smallvec::SmallVec;
 use weir_config::ClientIpHeader;
 use weir_config::request::client_ip::{client_ip, hops, is_trusted};
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Missing, Networks, Rule};
+use weir_core::decide::{Charge, Limiter, Networks};
+use weir_core::{Hits, KeyHash, Missing, Rule};
 use weir_telemetry::clock::wall_clock;
-
-use crate::rule::KeyedRule;
 
 pub(super) type Charges = SmallVec<[Charge; 2]>;
 pub(super) type Extractor<T> = Box<dyn Fn(&Parts) -> T + Send + Sync>;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use http::{HeaderMap, HeaderName, HeaderValue};
-use weir_core::limit::headers::{self, FieldSink};
-use weir_core::limit::{Decision, HeaderNames, HeaderSettings};
-
 use super::charges::LayerRule;
 use crate::node::Node;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use weir_core::HeaderSettings;
+use weir_core::decide::headers::FieldSink;
+use weir_core::decide::{Decision, HeaderNames, headers};
 
 /// The header names of the rules, and the values that are the same in every response.
 pub(super) struct Headers {

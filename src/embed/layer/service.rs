@@ -6,18 +6,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use http::request::Parts;
-use http::{Request, Response, StatusCode};
-use pin_project_lite::pin_project;
-use tower_layer::Layer;
-use tower_service::Service;
-use weir_core::limit::{self, Charge};
-
 use super::charges::{Charger, NoKey};
 use super::headers::Headers;
 use super::rejection::{EmptyBody, Handler, Rejection};
 use crate::Decision;
 use crate::node::{Attempt, Node, Verdict};
+use http::request::Parts;
+use http::{Request, Response, StatusCode};
+use pin_project_lite::pin_project;
+use tower_layer::Layer;
+use tower_service::Service;
+use weir_core::decide;
+use weir_core::decide::Charge;
 
 /// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
 /// [`LayerBuilder`](super::LayerBuilder).
@@ -258,7 +258,7 @@ impl Policy {
     /// Returns the response if `decision` denies the request.
     fn denial<B: Default>(
         &self,
-        decision: &limit::Decision,
+        decision: &decide::Decision,
         charges: &[Charge],
         request: &Parts,
         handler: &impl Handler<B>,

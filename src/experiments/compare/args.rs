@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::compare::{Contestant, Fault, Pattern};
-use weir_core::limit::{CountBy, LimitKind, Period, WindowLimit};
+use weir_core::{CountBy, LimitKind, Period, WindowLimit};
 use weir_sim::exact::UPSTREAM_DELAY;
 
 /// Flags of `weir compare`.

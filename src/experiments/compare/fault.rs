@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::str::FromStr;
 use std::time::Duration;
 
-use weir_core::limit::RuleError;
+use weir_core::RuleError;
 
 /// One thing that goes wrong, at times after the start of the run.
 #[derive(Clone, Debug, PartialEq)]

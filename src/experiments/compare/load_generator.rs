@@ -5,9 +5,12 @@
     reason = "requests are sent and timed by a real clock"
 )]
 
+use super::plan::Arrival;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use weir_client::http::{Client, Response, is_connection_refused};
+use weir_core::{CountBy, Period, UnixMillis};
+use weir_telemetry::clock::wall_clock;
 
 use bytes::Bytes;
 use http::header::{COOKIE, HeaderMap, HeaderValue};
@@ -15,10 +18,6 @@ use http::{Method, StatusCode};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
-
-use super::plan::Arrival;
-use weir_core::limit::{CountBy, Period, UnixMillis};
-use weir_telemetry::clock::wall_clock;
 
 /// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
 pub(crate) use crate::echo::CLIENT_HEADER;
@@ -146,7 +145,7 @@ impl Nodes {
 
 /// Whether clients have limits of their own where the limit goes `by` that: see [`request_of`].
 pub(crate) fn tells_apart(by: &CountBy) -> bool {
-    use CountBy::{Cookie, Header, Ip, Path, Query};
+    use weir_core::CountBy::{Cookie, Header, Ip, Path, Query};
     let mut parts = by.parts().iter();
     parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))
 }

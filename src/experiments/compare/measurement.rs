@@ -2,13 +2,6 @@
 
 #![expect(clippy::disallowed_methods, reason = "a run begins with a real window")]
 
-use crate::local_cluster::{Processes, Upstream};
-use std::time::Duration;
-
-use anyhow::{Context as _, bail, ensure};
-use serde::Serialize;
-use tokio::time::{Instant, sleep_until};
-
 use super::args::CompareArgs;
 use super::fault::Fault;
 use super::gossip_traffic::Sample;
@@ -20,10 +13,16 @@ use super::relay::{Carried, Relay};
 use super::statistics::{Percentiles, WindowTally};
 use super::testbed::Stage;
 use super::{fault, gossip_traffic};
+use crate::local_cluster::{Processes, Upstream};
+use std::time::Duration;
 use weir_client::sync_mode;
-use weir_core::limit::{SyncMode, UnixMillis};
+use weir_core::{SyncMode, UnixMillis};
 use weir_sim::exact::ExactLimiter;
 use weir_telemetry::clock::wall_clock;
+
+use anyhow::{Context as _, bail, ensure};
+use serde::Serialize;
+use tokio::time::{Instant, sleep_until};
 
 /// Before the first window that counts, to connect in.
 const CONNECTING: Duration = Duration::from_millis(300);

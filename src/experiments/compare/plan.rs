@@ -8,7 +8,7 @@ use rand::distr::{Distribution as _, weighted::WeightedIndex};
 use rand::{SeedableRng as _, rngs::StdRng};
 use serde::{Serialize, Serializer};
 
-use weir_core::limit::{Period, RuleError, SyncMode, UnixMillis, Window};
+use weir_core::{Period, RuleError, SyncMode, UnixMillis, Window};
 
 /// What is left free at the end of each window, so that the last request is decided in the window that it was sent in.
 const SPARE: Duration = Duration::from_millis(40);

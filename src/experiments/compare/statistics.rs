@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::load_generator::{Exchange, ExchangeOutcome};
-use weir_core::limit::{UnixMillis, Window};
+use weir_core::{UnixMillis, Window};
 use weir_sim::exact::ExactLimiter;
 
 /// What was offered and admitted in the windows that count.

@@ -1,17 +1,16 @@
 //! Starts the processes for one mode: an upstream, the nodes, and a relay if there are network faults.
 
-use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
-use std::fmt::Write as _;
-
-use anyhow::Context as _;
-
 use super::args::CompareArgs;
 use super::fault;
 use super::plan::Contestant;
 use super::probes::{NEAR, NEAR_LIMIT};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use weir_core::limit::SyncMode;
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
+use std::fmt::Write as _;
+use weir_core::SyncMode;
+
+use anyhow::Context as _;
 
 /// Everything that was started for one contestant. Dropping it ends all of it.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 use weir_sim::exact;
 
 /// Longest window: each run waits for one to begin, in bounded mode for two.

@@ -10,7 +10,7 @@ use http::StatusCode;
 use std::io;
 use std::io::Stdout;
 use std::time::Duration;
-use weir_core::limit::SyncMode;
+use weir_core::SyncMode;
 use weir_telemetry::clock::wall_clock;
 
 /// Longest the demo takes, whatever happens.

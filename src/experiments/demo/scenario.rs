@@ -3,10 +3,9 @@
 use crate::echo::CLIENT_HEADER;
 use std::fmt::Write as _;
 use std::time::Duration;
+use weir_core::{Limit, Period, SyncMode, UnixMillis, WindowLimit};
 
 use serde::Serialize;
-
-use weir_core::limit::{Limit, Period, SyncMode, UnixMillis, WindowLimit};
 
 /// The modes, in the order in which they are shown.
 pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];

@@ -7,8 +7,8 @@ use weir_admin::Selection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
 use weir_config::{Config, Facts, Selector};
-use weir_core::limit::clients::{counts_service, family_name};
-use weir_core::limit::{CountBy, FormText, Identity, IdentityHasher, KeyHash, KeyPart, Missing, Rule, Who};
+use weir_core::clients::{counts_service, family_name};
+use weir_core::{CountBy, FormText, Identity, IdentityHasher, KeyHash, KeyPart, Missing, Rule, Who};
 
 /// The separator between the parts of a combined key in its name.
 const SEPARATOR: &str = " + ";

@@ -10,11 +10,10 @@ use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
 use weir_admin::{ClientAdmin, Completeness, Node as _, Refused, Selection};
 use weir_cluster::Reply;
-use weir_core::limit::clients::{Answer, ClientId, OverrideKind, Question, family_id, family_name, tier_id};
-use weir_core::limit::{
-    Charge, CountBy, IdentityHasher, KeyHash, LimitKind, Period, ResetError, Rule, Window, WindowState,
-};
+use weir_core::clients::{Answer, ClientId, OverrideKind, Question, family_id, family_name, tier_id};
+use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
+use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
 use weir_ratelimit_service::{Clients, NoClient};
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.

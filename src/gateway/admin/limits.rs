@@ -6,7 +6,7 @@ use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_config::{Config, nearest};
-use weir_core::limit::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
+use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
 
 impl Observed {
     /// Every rule in force, and changes that wait for one of their name.

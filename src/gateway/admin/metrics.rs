@@ -6,7 +6,7 @@ use weir_admin::metrics::{
     DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, WaitReading,
 };
 use weir_cluster::{ClusterStatus, NameStatus};
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
 use weir_node::RuleReading;
 use weir_proxy::{
     ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure, UpstreamFailure,

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use weir_core::limit::{LimitKind, Limiter, UnixMillis};
+use weir_core::decide::Limiter;
+use weir_core::{LimitKind, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::node::Observed;
 use crate::kubernetes::SeenObjects;
 use weir_admin::Completeness;
-use weir_core::limit::clients::family_id;
-use weir_core::limit::{Period, Rule, Window};
+use weir_core::clients::family_id;
 use weir_core::replica::ReplicaId;
+use weir_core::{Period, Rule, Window};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::{Problem, listed};
 

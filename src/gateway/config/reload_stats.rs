@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 

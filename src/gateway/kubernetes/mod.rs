@@ -16,19 +16,19 @@ mod reload_failures;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use self::endpoints::Addresses;
+use self::reload_failures::Obstacles;
+use crate::config::source::Load;
 use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use options::options;
 use tokio::sync::{Notify, watch};
-
-use self::endpoints::Addresses;
-use self::reload_failures::Obstacles;
-use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_config::{Config, ConfigErrors};
 use weir_controller::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
-use weir_core::limit::{Limiter, SyncMode};
+use weir_core::SyncMode;
+use weir_core::decide::Limiter;
 use weir_kubernetes::{Answer, Objects, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::clock::wall_clock;

@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use weir_config::Config;
-use weir_core::limit::{Limiter, Windows};
+use weir_core::Windows;
+use weir_core::decide::Limiter;
 use weir_io::sockets;
 use weir_kubernetes::ControllerOptions as Options;
 use weir_proxy::{ReloadError, TlsError};

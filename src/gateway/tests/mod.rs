@@ -238,7 +238,7 @@ fn a_mode_set_at_one_gateway_comes_into_force_at_the_other() {
         eventually("both nodes are in local mode", async || {
             let peers: PeersView = json(b.addresses().admin, "/v1/peers").await;
             let modes = [peers.this.node.mode, peers.peers[0].mode];
-            modes == [Some(weir_core::limit::SyncMode::Local); 2]
+            modes == [Some(weir_core::SyncMode::Local); 2]
         })
         .await;
         for gateway in [&a, &b] {
@@ -378,7 +378,7 @@ fn a_lone_gateway_in_bounded_mode_has_the_whole_limit_and_says_so() {
     block_on(async {
         let upstream = Arc::new(Upstream::default());
         let mut config = config("a", upstream.start().await, &["--limit", "5/year"]);
-        config.limits.rules[0].mode = Some(weir_core::limit::SyncMode::Bounded);
+        config.limits.rules[0].mode = Some(weir_core::SyncMode::Bounded);
         config.cluster.join_grace = Duration::from_millis(100);
         let gateway = Gateway::start(config).await.unwrap();
         let Addresses { listen, admin, .. } = gateway.addresses().clone();
@@ -416,7 +416,7 @@ fn the_rights_of_a_gateway_that_stops_are_spent_by_its_heir_within_the_same_wind
         let bounded = |node, more: &[&str]| {
             let limits = ["--limit", "5/year", "--limit-by", "all"];
             let mut config = config(node, target, &[&limits, more].concat());
-            config.limits.rules[0].mode = Some(weir_core::limit::SyncMode::Bounded);
+            config.limits.rules[0].mode = Some(weir_core::SyncMode::Bounded);
             // By short windows a joiner becomes active, and so may inherit.
             let mut short = config.limits.rules[0].clone();
             short.name = "short".to_owned();

@@ -2,7 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use weir_core::limit::{CountBy, KeyHash, Limiter, Rule, UnixMillis};
+use weir_core::decide::Limiter;
+use weir_core::{CountBy, KeyHash, Rule, UnixMillis};
 
 /// A distributed attack can cause thousands of bans per second.
 const LINES_PER_MINUTE_MAX: u32 = 100;

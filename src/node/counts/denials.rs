@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock};
 
-use weir_core::limit::{DenialReason, UnixMillis};
+use weir_core::UnixMillis;
+use weir_core::decide::DenialReason;
 
 /// The most rules with counters.
 const RULES_MAX: usize = 10_000;

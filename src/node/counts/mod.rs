@@ -18,16 +18,17 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use self::denials::Denials;
+use self::sharded::{Tallies, Tally};
 use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
 use ban_log::BanLog;
 use weir_config::Config;
-use weir_core::limit::{Decision, Limiter, Outcome, Rules, UnixMillis};
+use weir_core::UnixMillis;
+use weir_core::decide::{Decision, Limiter, Outcome, Rules};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::NOTICE;
 
 pub use self::denials::DenialReading;
-use self::sharded::{Tallies, Tally};
 
 /// The counters of one entry point. They outlive reloads, except for those of removed rules.
 pub struct DecisionCounts {
@@ -191,9 +192,8 @@ impl fmt::Debug for DecisionCounts {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::limit::{Rule, Significance, SyncMode};
-
     use super::*;
+    use weir_core::{Rule, Significance, SyncMode};
 
     #[test]
     fn after_a_year_of_new_rules_exactly_the_current_ones_have_counters_and_none_was_reset() {

@@ -6,7 +6,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use weir_core::limit::{Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, WindowState};
+use weir_core::KeyHash;
+use weir_core::decide::{Charge, Decision, DenialReason, Limiter, Outcome, Rules, WindowState};
 use weir_telemetry::clock::wall_clock;
 
 /// The counters of an entry point for one configuration generation, with its rules resolved by place.

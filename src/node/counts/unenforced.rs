@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use weir_core::limit::{Rules, UnixMillis};
+use weir_core::UnixMillis;
+use weir_core::decide::Rules;
 
 /// The time until which each rule is reported, by name.
 #[derive(Debug, Default)]

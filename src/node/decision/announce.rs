@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::limit::Due;
+use weir_core::decide::Due;
 
 /// Completes once all due counts have been handed to the network.
 pub type Announced = Pin<Box<dyn Future<Output = ()> + Send>>;

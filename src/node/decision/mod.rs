@@ -24,7 +24,8 @@ use self::wait::Rights;
 use crate::counts::DecisionCounts;
 use crate::counts::rules::RuleCounters;
 use weir_config::{BoundedConfig, Config};
-use weir_core::limit::{Admission, Charge, Decision, Due, Limiter, UnixMillis};
+use weir_core::UnixMillis;
+use weir_core::decide::{Admission, Charge, Decision, Due, Limiter};
 use weir_telemetry::clock::wall_clock;
 
 pub use self::announce::Announcement;
@@ -259,10 +260,8 @@ impl Decider {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::limit::Significance;
-    use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
-
     use super::*;
+    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
     #[test]
     fn the_short_path_for_buckets_decides_like_an_admission() {

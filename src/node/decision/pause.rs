@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use weir_core::limit::{Charge, Limiter};
-use weir_telemetry::clock::wall_clock;
-
 use super::announce::OnDue;
+use weir_core::decide::{Charge, Limiter};
+use weir_telemetry::clock::wall_clock;
 
 /// The longest wait. Replication itself gives up sooner.
 const RESYNC_MAX: Duration = Duration::from_secs(4);
@@ -35,12 +34,10 @@ pub async fn resync_after_pause<'c>(
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use weir_core::limit::Significance;
-    use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
-    use weir_core::replica::{Generation, ReplicaId};
-    use weir_core::replication::{Replication, ReplicationConfig};
-
     use super::*;
+    use weir_core::gossip::{Replication, ReplicationConfig};
+    use weir_core::replica::{Generation, ReplicaId};
+    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
     #[tokio::test]
     async fn after_a_pause_only_requests_that_rely_on_peers_wait() {
@@ -55,7 +52,7 @@ mod tests {
         let limiter = Limiter::new(rules.into(), SyncMode::Gossip, Significance::default(), 64);
         let counters = Arc::clone(limiter.counters());
         let mut core = Replication::new(replica("a"), counters, ReplicationConfig::default(), 1);
-        let past = weir_core::limit::Now {
+        let past = weir_core::Now {
             monotonic: Duration::ZERO,
             wall: wall_clock().minus(Duration::from_secs(60)),
         };

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use weir_core::limit::Permit;
-
 use super::announce::OnDue;
+use weir_core::lease::Permit;
 
 /// The concurrency slots of a request. Dropping them releases them, and notifies the nodes that wait for one.
 #[derive(Default)]

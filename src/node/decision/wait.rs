@@ -12,14 +12,12 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
-use weir_core::limit::{
-    Admission, AdmissionEnd, Charge, Decision, Limiter, Now, Outcome, UnixMillis, WaitLimits,
-};
-use weir_telemetry::clock::wall_clock;
-
 use super::announce::OnDue;
 use super::slots::Slots;
 use crate::counts::waits::{WaitEnd, WaitLog};
+use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Limiter, Outcome, WaitLimits};
+use weir_core::{Now, UnixMillis};
+use weir_telemetry::clock::wall_clock;
 
 /// The source of tokens and leases: this node's limiter, and the peers that replication asks.
 #[derive(Clone, Copy)]
@@ -199,11 +197,10 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
 mod tests {
     use std::sync::Arc;
 
-    use weir_core::limit::Significance;
-    use weir_core::limit::{Hits, KeyHash, RowRef, Rule, Short, SyncMode};
-
     use super::*;
     use crate::counts::waits::WaitCounts;
+    use weir_core::table::{RowRef, Short};
+    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
     #[tokio::test]
     async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::limit::{Limiter, SyncMode, UnixMillis};
+use weir_core::decide::Limiter;
+use weir_core::gossip::LinkState;
+use weir_core::lease::{LeaseHealth, LeaseIncident, lease_incidents};
 use weir_core::replica::ReplicaId;
-use weir_core::replication::{LeaseHealth, LeaseIncident, LinkState, lease_incidents};
+use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Degradation, Problem, listed};
 

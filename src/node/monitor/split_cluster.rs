@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use weir_cluster::ClusterStatus;
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 
 /// The reasons for dropping a datagram of a node with another key or cluster ID.
 const REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];

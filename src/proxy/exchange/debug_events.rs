@@ -13,7 +13,7 @@ use crate::protocol::body::Inbound;
 use crate::route::RouteState;
 use crate::telemetry::access_log::Verdict;
 use weir_auth::{Caller, TokenRejection};
-use weir_core::limit::Outcome;
+use weir_core::decide::Outcome;
 use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
 
 /// Logs the arrival of a request, before it is validated.

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use http::header::HeaderValue;
 use http::StatusCode;
+use http::header::HeaderValue;
 
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
 use crate::upstream::UpstreamError;
 use weir_config::Barred;
-use weir_core::limit::DeniedAnswer;
+use weir_core::DeniedAnswer;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use crate::protocol::headers::writer::Fields;
 use bytes::Bytes;
 use http::header::HeaderValue;
 use http::{HeaderMap, Response, StatusCode, header};
-use weir_core::limit::headers::FieldSink as _;
+use weir_core::decide::headers::FieldSink as _;
 use weir_core::number::header_value;
 use weir_node::http::grpc;
 use weir_node::http::retry_hint::retry_hint;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::state::RouteState;
 use super::{Destination, UpstreamsByName};
 use weir_config::LlmConfig;
-use weir_core::limit::is_model_match;
+use weir_core::is_model_match;
 
 /// The state of a route with `llm`.
 #[derive(PartialEq)]

@@ -18,8 +18,8 @@ use crate::telemetry::trace::RequestTracer;
 use crate::upstream::{ServiceAddresses, Upstreams};
 use weir_auth::{Directory, PublishedKeys, Source};
 use weir_config::{Config, RouteConfig};
-use weir_core::limit::headers::HeaderNames;
-use weir_core::limit::{IdentityHasher, Limiter, Rules};
+use weir_core::IdentityHasher;
+use weir_core::decide::{HeaderNames, Limiter, Rules};
 use weir_node::admission::OnDue;
 use weir_node::{Decider, RuleCounters};
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use weir_config::Config;
-use weir_core::limit::{CountBy, UnixMillis, Who};
+use weir_core::{CountBy, UnixMillis, Who};
 
 /// The evidence is collected anew after this time, so that old traffic does not dilute it.
 const WINDOW_MILLIS: u64 = 60_000;

@@ -29,7 +29,8 @@ use super::{OnDue, Proxy};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::metrics::registry::ProxySnapshot;
 use weir_config::Config;
-use weir_core::limit::{IdentityHasher, Limiter};
+use weir_core::IdentityHasher;
+use weir_core::decide::Limiter;
 
 /// A test that hangs fails instead; far above what any of them needs.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -4,7 +4,8 @@ use http::HeaderMap;
 
 use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
 use crate::metrics::Outcome;
-use weir_core::limit::{Period, Rules, UnixMillis, WindowState};
+use weir_core::decide::{Rules, WindowState};
+use weir_core::{Period, UnixMillis};
 
 /// What the caller is told.
 #[derive(Debug, Default)]

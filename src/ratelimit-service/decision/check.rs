@@ -10,7 +10,8 @@ use crate::validation::{AskedDescriptor, Unanswerable, check_form};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::time::Duration;
-use weir_core::limit::{Charge, Decision, Hits, Identity, KeyHash, Outcome, UnixMillis, WindowState};
+use weir_core::decide::{Charge, Decision, Outcome, WindowState};
+use weir_core::{Hits, Identity, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 

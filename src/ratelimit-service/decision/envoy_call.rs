@@ -18,7 +18,8 @@ use crate::metrics::Api;
 use crate::protocol::call::{Call, CallDescriptor, Reply};
 use crate::protocol::unit::Unit;
 use crate::validation::{Unanswerable, check_call};
-use weir_core::limit::{Decision, Identity, Limiter, Outcome as Verdict};
+use weir_core::Identity;
+use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
 use weir_telemetry::clock::wall_clock;
 
 /// A descriptor of a call that has a limit.

@@ -15,7 +15,8 @@ use std::time::Duration;
 use super::state::Judge;
 use crate::LEASE_WAIT_MAX;
 use tokio::time::Instant;
-use weir_core::limit::{Adjustment, Charge, Decision, Due, Hits, KeyHash, Outcome, UnixMillis};
+use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome};
+use weir_core::{Hits, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use crate::validation::{NAMES_MAX, Unanswerable};
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 
 /// The end of the last window of each name.
 #[derive(Default)]

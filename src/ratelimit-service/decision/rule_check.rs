@@ -11,9 +11,8 @@ use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
 use crate::validation::{NAME_BYTES_MAX, Unanswerable};
 use weir_config::request::path::RequestPath;
 use weir_config::{Barred, Config, Lacking};
-use weir_core::limit::{
-    Adjustment, CountBy, DenialReason, Identity, LimitKind, Missing, Period, Rule, WindowLimit,
-};
+use weir_core::decide::{Adjustment, DenialReason};
+use weir_core::{CountBy, Identity, LimitKind, Missing, Period, Rule, WindowLimit};
 use weir_node::RuleCounters;
 use weir_telemetry::clock::wall_clock;
 

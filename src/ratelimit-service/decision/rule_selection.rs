@@ -9,7 +9,8 @@ use std::ops::Range;
 
 use http::HeaderName;
 use weir_config::{Barred, Candidate, Config, Lacking, RuleDefinition, RuleMatch, Selector, select};
-use weir_core::limit::{CountBy, IpPrefixes, Missing, Networks, RequestHits, Rule, RuleScope, Rules, Who};
+use weir_core::decide::{Networks, Rules};
+use weir_core::{CountBy, IpPrefixes, Missing, RequestHits, Rule, RuleScope, Who};
 
 /// The facts of a check. `None` is unknown, and an empty value is absent.
 #[derive(Default)]

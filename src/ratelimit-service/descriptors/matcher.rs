@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use weir_core::limit::{CountBy, Period, Rules};
-
 use super::tree::{Amount, Entry, NodeId, Policy, Tree};
+use weir_core::decide::Rules;
+use weir_core::{CountBy, Period};
 
 /// The descriptors of all domains.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use super::wildcard::Pattern;
 use serde_json::{Map, Value};
 use weir_config::{DescriptorConfig, DescriptorLimit, DomainConfig};
-use weir_core::limit::{Period, Rule};
+use weir_core::{Period, Rule};
 
 /// The key and value of one descriptor entry.
 pub(crate) type Entry = (String, String);

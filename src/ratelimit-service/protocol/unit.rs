@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_core::limit::Period;
+use weir_core::Period;
 
 const DAY: u64 = 86_400;
 

@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use weir_config::{Config, ConfigError, FILE_BYTES_MAX};
-use weir_core::limit::{Limiter, Rule};
+use weir_core::Rule;
+use weir_core::decide::Limiter;
 use weir_node::admission::OnDue;
 use weir_telemetry::problem::ServiceProblem as Problem;
 

@@ -12,7 +12,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use weir_config::{Config, ConfigError};
-use weir_core::limit::{Limiter, Significance, SyncMode};
+use weir_core::decide::Limiter;
+use weir_core::{Significance, SyncMode};
 use weir_node::admission::OnDue;
 
 struct Service {

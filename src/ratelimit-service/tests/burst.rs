@@ -8,10 +8,11 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
-use weir_core::limit::{Adjustment, KeyHash, Now, Outcome as Verdict};
+use weir_core::decide::{Adjustment, Outcome as Verdict};
+use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
+use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::replication::codec::FRAME_VERSION_NEWEST;
-use weir_core::replication::{Replication, ReplicationConfig};
+use weir_core::{KeyHash, Now};
 use weir_node::admission::WaitLog as _;
 use weir_telemetry::clock::wall_clock;
 

@@ -219,7 +219,7 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
     let service = Service::start(&format!("{DOMAIN}{rules}"));
     let wall_clock = weir_telemetry::clock::wall_clock;
     let amendment = |rule: &str| {
-        let amendment = weir_core::limit::Amendment {
+        let amendment = weir_core::decide::Amendment {
             windows: Some(
                 ["2/year", "1 concurrent"]
                     .iter()

@@ -3,13 +3,18 @@
 mod burst;
 mod check;
 
+use super::*;
 use crate::decision::state::Judge;
+use crate::protocol::messages::{
+    Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
+    Unit,
+};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use weir_config::Config;
-use weir_core::limit::Limiter;
+use weir_core::decide::Limiter;
 use weir_node::admission::{Announced, OnDue};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -20,12 +25,6 @@ use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-
-use super::*;
-use crate::protocol::messages::{
-    Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
-    Unit,
-};
 
 const DOMAIN: &str = "
 ratelimit:
@@ -541,10 +540,7 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
         service.ask(&about(std::slice::from_ref(&full))).await;
     }
     service.ask(&about(&[fresh, full])).await;
-    let denied = service
-        .limiter
-        .denied_keys()
-        .read(weir_core::limit::UnixMillis(0));
+    let denied = service.limiter.denied_keys().read(weir_core::UnixMillis(0));
     assert_eq!((denied.len(), denied[0].count), (1, 2), "{denied:?}");
     let name = service.limiter.names().name(denied[0].key).unwrap();
     assert!(name.contains("192.0.2.7"), "{name}");

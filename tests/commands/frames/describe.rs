@@ -1,10 +1,10 @@
 //! A frame in words that do not follow the code: those of docs/internals/protocol.md.
 
 use serde_json::{Value, json};
-use weir_core::replica::ReplicaId;
-use weir_core::replication::codec::{
+use weir_core::gossip::codec::{
     Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, Received, Transfer, TransferKind,
 };
+use weir_core::replica::ReplicaId;
 
 /// What `frame` says.
 pub(crate) fn describe(frame: &Frame) -> Value {

@@ -19,12 +19,12 @@ use crate::{LimitsChange, Node, Refused};
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
-use weir_core::limit::{
-    Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, Significance, SyncMode, UnixMillis,
-};
+use weir_core::decide::{Adjustment, Charge, Limiter};
+use weir_core::gossip::AuditReading;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
-use weir_core::replication::AuditReading;
+use weir_core::table::RowRef;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, gauge};
 
 mod usage_rows;
@@ -53,7 +53,7 @@ const OWN_METRICS: &[Metric<FakeNode>] = &[gauge(
 impl FakeNode {
     fn new() -> Self {
         let rule = Rule {
-            count_by: weir_core::limit::CountBy::All,
+            count_by: weir_core::CountBy::All,
             ..Rule::new(
                 "per-client",
                 ["5/minute".parse().unwrap(), "100/hour".parse().unwrap()],
@@ -657,7 +657,7 @@ fn what_a_part_says_of_its_metrics_ends_the_scrape() {
 #[test]
 fn refunded_hits_are_not_shown_as_usage() {
     let rule = Rule {
-        count_by: weir_core::limit::CountBy::Descriptor,
+        count_by: weir_core::CountBy::Descriptor,
         ..Rule::new("r", ["100/minute".parse().unwrap()])
     };
     let node = Arc::new(FakeNode {

@@ -9,8 +9,9 @@ use crate::limits::usage_rows as metered;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use weir_core::limit::clients::{ClientId, OverrideKind, RuleTraits, family_id};
-use weir_core::limit::{Amendment, Outcome, Period, Windows};
+use weir_core::clients::{ClientId, OverrideKind, RuleTraits, family_id};
+use weir_core::decide::{Amendment, Outcome};
+use weir_core::{Period, Windows};
 
 const PLANS: [&str; 5] = [
     "4/minute",

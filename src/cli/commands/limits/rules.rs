@@ -8,8 +8,8 @@ use http::Method;
 use std::time::Duration;
 use weir_admin::views::{PreviewView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest};
 use weir_client::admin::AdminClient;
-use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_core::text::plain;
+use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);

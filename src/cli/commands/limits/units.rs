@@ -2,7 +2,7 @@
 
 use weir_admin::views::UnitsView;
 use weir_client::admin::AdminClient;
-use weir_core::limit::Money;
+use weir_core::Money;
 
 /// The rules and tiers that count money.
 #[derive(Default)]

@@ -8,10 +8,11 @@ use crate::crypto::seal::Envelope;
 use crate::membership::task::MembershipCommand;
 use crate::transport::socket::BoundSocket;
 use weir_core::bounded::{EstateRecord, RosterConfig, RosterRecord};
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Outcome, Rule, Significance, SyncMode};
+use weir_core::decide::{Charge, Limiter, Outcome};
+use weir_core::gossip::ReplicationConfig;
 use weir_core::membership::ModeVersion;
 use weir_core::replica::Generation;
-use weir_core::replication::ReplicationConfig;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 const DATAGRAM_BYTES: usize = 1_200;
 

@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
+use super::*;
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
@@ -20,12 +21,10 @@ use rand::{Rng, SeedableRng};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use weir_core::decide::{Charge, Outcome};
+use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::Generation;
-
-use weir_core::limit::{Charge, Hits, KeyHash, Now, Outcome, Rule, Significance, UnixMillis};
-use weir_core::replication::{Replication, ReplicationConfig};
-
-use super::*;
+use weir_core::{Hits, KeyHash, Now, Rule, Significance, UnixMillis};
 
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 const KEYS: u64 = 20;

@@ -2,7 +2,7 @@
 
 use crate::rate_limit::charge::Charges;
 use crate::state::shared::ProxyShared;
-use weir_core::limit::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
+use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
 use weir_telemetry::clock::wall_clock;
 
 /// The charges of a request that hold nothing.

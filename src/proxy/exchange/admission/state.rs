@@ -21,11 +21,9 @@ use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Counted, Denial, Verdict};
 use crate::upstream::UpstreamError;
 use weir_config::Barred;
-use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
-use weir_core::limit::{
-    Charge, Decision, DenialReason, DeniedAnswer, Due, HeaderStyle, Hits, Identity, Money, Outcome,
-    Reservation, UnixMillis, WindowState,
-};
+use weir_core::decide::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
+use weir_core::decide::{Charge, Decision, DenialReason, Due, Outcome, Reservation, WindowState};
+use weir_core::{DeniedAnswer, HeaderStyle, Hits, Identity, Money, UnixMillis};
 use weir_node::admission::Slots;
 use weir_node::{Announcement, Attempt, Pending, WaitBudget};
 use weir_telemetry::clock::wall_clock;

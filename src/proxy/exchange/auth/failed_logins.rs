@@ -18,7 +18,7 @@ use crate::rate_limit::charge::login::FAILURES as LOGIN_FAILURES;
 use crate::rate_limit::charge::{Charges, Subject};
 use crate::route::{Destination, host_name};
 use crate::state::shared::ProxyShared;
-use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
+use weir_core::decide::{Charge, Decision, Due, Outcome, Reservation, WindowState};
 use weir_node::admission::Slots;
 use weir_telemetry::clock::wall_clock;
 

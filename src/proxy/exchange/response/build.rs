@@ -23,7 +23,7 @@ use crate::protocol::headers::writer::{ADDED_BYTES, Fields, has_date};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::upstream::Answer;
 use weir_config::HeaderCase;
-use weir_core::limit::headers::FieldSink as _;
+use weir_core::decide::headers::FieldSink as _;
 
 impl Answered {
     /// Makes a response of `reply`, which is in flight until its body has gone.

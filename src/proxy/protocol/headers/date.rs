@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use http::HeaderValue;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 
 /// Writes each second once. It goes by what the clock says, not by what it said before: a clock that was ahead and is put
 /// right counts at once.

@@ -13,7 +13,7 @@ use super::writer::{Fields, Lines};
 use crate::transport::tls::ClientCertificate;
 use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
 use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
-use weir_core::limit::headers::FieldSink as _;
+use weir_core::decide::headers::FieldSink as _;
 
 pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 pub(crate) const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");

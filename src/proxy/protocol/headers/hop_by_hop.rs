@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::forwarded::{Peer, forward_client};
 use super::writer::{Lines, is_hop_by_hop};
-use weir_core::limit::headers::FieldSink as _;
+use weir_core::decide::headers::FieldSink as _;
 
 /// Names one request through all hops and logs.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");

@@ -6,7 +6,7 @@
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::protocol::http1::write_field;
-use weir_core::limit::headers::FieldSink;
+use weir_core::decide::headers::FieldSink;
 use weir_core::number::header_value;
 
 /// Room for what Weir adds to most messages.

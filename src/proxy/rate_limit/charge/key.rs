@@ -6,7 +6,7 @@ use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
 
 use super::Subject;
 use weir_config::Lacking;
-use weir_core::limit::{
+use weir_core::{
     Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Missing, Rule,
     Who,
 };

@@ -6,7 +6,7 @@ use super::Subject;
 use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
 use weir_config::{Lacking, RuleMatch, select};
-use weir_core::limit::{IdentityHasher, Rule};
+use weir_core::{IdentityHasher, Rule};
 
 /// The statuses of failed authentication and authorization.
 pub(crate) const FAILURES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];

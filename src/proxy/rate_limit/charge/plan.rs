@@ -13,10 +13,9 @@ use weir_config::{
     Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
     headers_of_clients, headers_of_rule, select,
 };
-use weir_core::limit::clients::TraitsByRule;
-use weir_core::limit::{
-    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope, Rules,
-};
+use weir_core::clients::TraitsByRule;
+use weir_core::decide::{Charge, Rules};
+use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope};
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;

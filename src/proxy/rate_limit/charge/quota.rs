@@ -6,8 +6,9 @@ use super::Subject;
 use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
 use weir_config::{Lacking, QuotaRule, select};
-use weir_core::limit::clients::family_name;
-use weir_core::limit::{Charge, HeaderStyle, Hits, IdentityHasher, Limiter, Rule, UnixMillis, WindowState};
+use weir_core::clients::family_name;
+use weir_core::decide::{Charge, Limiter, WindowState};
+use weir_core::{HeaderStyle, Hits, IdentityHasher, Rule, UnixMillis};
 
 #[derive(Default, Serialize)]
 struct Quota<'r> {

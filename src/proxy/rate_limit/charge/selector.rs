@@ -9,7 +9,8 @@ use subtle::ConstantTimeEq as _;
 use super::Subject;
 use weir_auth::{Callers, Directory};
 use weir_config::{RuleDefinition, RuleMatch, Selector};
-use weir_core::limit::{Networks, Who, is_model_match};
+use weir_core::decide::Networks;
+use weir_core::{Who, is_model_match};
 
 /// Whom a rule concerns.
 pub(super) struct Gate {

@@ -13,7 +13,8 @@ use super::metrics::Estimate;
 use crate::protocol::body::RequestBody;
 use crate::rate_limit::usage::{Scanner, UsageFilter};
 use crate::telemetry::access_log::{Entry, Usage};
-use weir_core::limit::{Charge, Due, Reservation, Tokens};
+use weir_core::Tokens;
+use weir_core::decide::{Charge, Due, Reservation};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
 const PROXY_TIMEOUTS: [u16; 2] = [504, 524];

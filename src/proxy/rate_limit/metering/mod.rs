@@ -10,7 +10,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use weir_config::RuleDefinition;
-use weir_core::limit::{Rules, TokenCost};
+use weir_core::TokenCost;
+use weir_core::decide::Rules;
 use weir_node::{Decider, Tally};
 
 pub(crate) use meter::{Ending, Meter};

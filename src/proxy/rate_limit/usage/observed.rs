@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use weir_core::limit::{TokenCost, Tokens};
+use weir_core::{TokenCost, Tokens};
 
 /// The usual ratio for English text and code.
 const BYTES_PER_TOKEN: u64 = 4;

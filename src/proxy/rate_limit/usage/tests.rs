@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::reference::{assert_agreement, assert_request_agreement, filter, scan};
 use super::*;
-use weir_core::limit::Tokens;
+use weir_core::Tokens;
 
 fn events(documents: &[&str]) -> String {
     documents.iter().map(|data| format!("data: {data}\n\n")).collect()

@@ -9,7 +9,7 @@ use weir_auth::{
     TokenTerms, Unproven,
 };
 use weir_config::{CredentialType, RouteConfig};
-use weir_core::limit::UnixMillis;
+use weir_core::UnixMillis;
 
 /// How the requests of a route prove whom they are from, and who may make them.
 pub(crate) struct Authentication {

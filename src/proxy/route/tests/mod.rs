@@ -8,21 +8,20 @@ mod random;
 mod slashes;
 
 use super::action::Action;
-use std::borrow::Cow;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use weir_config::RouteConfig;
-
-use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderName, Method};
-
 use super::state::RouteState;
 use super::*;
 use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use weir_auth::Directory;
 use weir_config::request::path::{EscapedSlashes, PathError, normalize};
-use weir_config::{Config, PathMatch, UrlScheme};
-use weir_core::limit::{IdentityHasher, Rules};
+use weir_config::{Config, PathMatch, RouteConfig, UrlScheme};
+use weir_core::IdentityHasher;
+use weir_core::decide::Rules;
+
+use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderName, Method};
 
 /// The routes of a file that has `routes` as its last key.
 fn routes(routes: &str) -> Vec<RouteConfig> {

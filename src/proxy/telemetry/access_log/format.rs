@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use http::Version;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
-use weir_core::limit::Tokens;
+use weir_core::Tokens;
 use weir_core::text::{is_plain, plain_json};
 
 /// Capacity for a typical line, so that it needs one allocation.

@@ -23,7 +23,7 @@ use rand::Rng;
 
 use format::{Line, TextBuffers, clipped};
 use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
-use weir_core::limit::Tokens;
+use weir_core::Tokens;
 use weir_telemetry::output;
 use weir_telemetry::output::{Options, Output};
 

@@ -4,7 +4,7 @@ use tokio::sync::mpsc;
 
 use crate::Announced;
 use crate::tests::*;
-use weir_core::limit::{RowRef, Short};
+use weir_core::table::{RowRef, Short};
 use weir_node::admission::WaitEnd;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -58,7 +58,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
                     .ip_prefixes
                     .identity([127, 0, 0, 1].into()),
             );
-            let nothing = weir_core::limit::Adjustment::Count(0);
+            let nothing = weir_core::decide::Adjustment::Count(0);
             let usage = gateway
                 .shared
                 .limiter()

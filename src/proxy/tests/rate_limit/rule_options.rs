@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use crate::DenialReading;
 use crate::tests::access_log::{next, run_logged};
 use crate::tests::*;
-use weir_core::limit::DenialReason;
+use weir_core::decide::DenialReason;
 
 /// Answers each request with the status and the cost that it asks for.
 async fn obliging() -> Upstream {

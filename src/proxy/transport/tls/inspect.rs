@@ -13,7 +13,7 @@ use crate::upstream::UpstreamState;
 use tokio_rustls::rustls::Error as RustlsError;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use weir_config::{Config, Selector, TlsConfig, UpstreamConfig};
-use weir_core::limit::KeyPart;
+use weir_core::KeyPart;
 use weir_tls::{Certificate, Purpose};
 
 /// Something about what a configuration names on this machine: a file, or an address.

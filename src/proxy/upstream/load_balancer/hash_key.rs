@@ -7,7 +7,7 @@ use http::{HeaderMap, Uri, header};
 use super::ring_hash::hash_of;
 use weir_config::HashBy;
 use weir_config::request::path::{EscapedSlashes, normalize};
-use weir_core::limit::FormText;
+use weir_core::FormText;
 
 /// What requests may be sorted by.
 pub(crate) struct Sorted<'r> {

@@ -9,7 +9,7 @@ use crate::protocol::unit::Unit;
 use crate::validation::ENTRIES_MAX;
 use sha2::{Digest as _, Sha256};
 use weir_config::{ConfigError, DomainConfig, Origin};
-use weir_core::limit::{CountBy, Limit, Rule, WindowLimit};
+use weir_core::{CountBy, Limit, Rule, WindowLimit};
 use weir_telemetry::log::truncated;
 
 /// Most descriptors in all domains: three of the largest Envoy Gateway policies.
