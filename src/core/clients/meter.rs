@@ -10,11 +10,13 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use super::operations::Clients;
 use super::record::{ClientId, Profile, TierHistory};
 use super::table::LOCAL;
-use super::{Clients, family_id, family_name, tier_id};
+use super::{family_id, family_name, tier_id};
+use crate::decide::reservation::Reservation;
 use crate::decide::rules::compiled::WindowEntry;
-use crate::decide::{Charge, Decision, Reservation};
+use crate::decide::{Charge, Decision};
 use crate::table::schedule::Schedule;
 use weir_rules::{Companion, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
 

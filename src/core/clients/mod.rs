@@ -10,13 +10,13 @@
 //! - `survey`: describes unreplicated state to a peer that asks for it.
 //! - `meter`: counts hits for usage reports.
 
-mod access;
 pub(crate) mod denied_keys;
-mod families;
 pub(crate) mod key_names;
 mod meter;
+mod operations;
+mod overridden_rules;
+mod peer_query;
 mod record;
-mod survey;
 pub(crate) mod sync;
 mod table;
 #[cfg(test)]
@@ -25,18 +25,18 @@ mod tests;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::AtomicBool;
 
-pub use self::access::{Clients, TooManyOverrides};
 pub use self::denied_keys::{DeniedKey, DeniedKeys};
 pub use self::key_names::KeyNames;
 pub(super) use self::meter::Meter;
 pub use self::meter::Terms;
 use self::record::Profile;
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
-pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
 pub use self::sync::{ClientSync, Endpoint, SurveyMessage, SyncContext};
 pub(crate) use self::table::Stream;
 use self::table::Table;
 use crate::decide::rules::compiled::RuleTable;
+pub use operations::{Clients, TooManyOverrides};
+pub use peer_query::{Answer, KeyDenials, KeyRequests, Question, search_term};
 use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds};
 pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};
 

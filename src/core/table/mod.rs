@@ -17,7 +17,6 @@ mod hold_generations;
 pub(crate) mod lease_state;
 mod policies;
 pub(crate) mod register;
-mod resets;
 mod rows;
 pub(crate) mod schedule;
 pub(crate) mod sliding;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Body, Endpoint, decode, encode};
-use crate::clients::survey::{Answer, Question};
+use crate::clients::peer_query::{Answer, Question};
 use crate::decide::Limiter;
 use crate::gossip::codec::captures::captures;
 use weir_rules::{Significance, SyncMode, UnixMillis};

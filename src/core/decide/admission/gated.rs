@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::reserve::LeasePlace;
+use super::lease_place::LeasePlace;
 use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
-use crate::decide::gate::{Gate, PoolEntry};
 use crate::decide::limiter::Limiter;
 use crate::decide::rules::compiled::RuleTable;
+use crate::decide::rules::non_window::{Gate, PoolEntry};
 use crate::lease::pool::{Claim, Permit, Progress, Queue, Wait};
 use crate::lease::window::participants::Lead;
 use crate::table::RowRef;

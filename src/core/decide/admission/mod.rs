@@ -6,7 +6,7 @@
 //! and counts nothing.
 
 mod gated;
-mod reserve;
+mod lease_place;
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -4,8 +4,8 @@
 //! over several reserves in each, then counts in all or gives back, so replication and other decisions
 //! see a request in every window or in none.
 
+pub(super) mod bans_and_pools;
 mod bucket_fast_path;
-mod gates;
 mod usage;
 mod waits;
 
@@ -18,12 +18,12 @@ use super::admission::Admission;
 use super::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 use super::denial::{denial, glance};
 use super::fail_policy::Failing;
-use super::gate::Gate;
 use super::headers::HeaderNames;
 use super::resets::ResetError;
 use super::rules::active::Rules;
 use super::rules::amendment::{Amended, Amendment};
 use super::rules::compiled::{RuleTable, WindowEntry};
+use super::rules::non_window::Gate;
 use super::window_check::{Answer, Held, Hold, Step, Stop, Terms};
 use crate::clients::denied_keys::DeniedKeys;
 use crate::clients::key_names::KeyNames;
@@ -39,8 +39,8 @@ use weir_rules::{
     Hits, KeyHash, Overflow, Period, RowKey, Rule, Significance, SyncMode, UnixMillis, Windows, WithoutShare,
 };
 
-pub use self::gates::{Ban, BanStats, KeyLoad};
 pub use self::usage::{Adjustment, KeyUsage};
+pub use bans_and_pools::{Ban, BanStats, KeyLoad};
 
 /// Decides requests against the rules, and counts what it admits.
 pub struct Limiter {

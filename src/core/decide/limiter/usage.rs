@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision, Due, Outcome, WindowState};
-use crate::decide::hold::Reservation;
+use crate::decide::reservation::Reservation;
 use crate::decide::window_check::Step;
 use crate::gossip::push::urgency::{Change, Urgency};
 use crate::lease::window::participants::Lead;

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, fence};
 
 use super::active::{Rules, is_same};
 use super::amendment::Starts;
+use super::non_window::{Gate, ban_state};
 use crate::clients;
 use crate::clients::{ClientId, ClientRules, Meter};
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::fail_policy::Failing;
-use crate::decide::gate::{Gate, ban_state};
 use crate::decide::headers::HeaderNames;
 use crate::decide::window_check::{Step, Steps};
 use crate::lease::window::participants::Lead;

@@ -9,3 +9,4 @@ pub(super) mod active;
 pub(crate) mod amendment;
 pub(crate) mod compiled;
 pub(super) mod networks;
+pub(super) mod non_window;

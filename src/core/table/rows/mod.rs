@@ -29,6 +29,7 @@
 //! after it was made. All that gives rights asks [`Rows::may_have_rights`] first.
 
 mod eviction;
+mod reset_filter;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -36,7 +37,6 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use self::eviction::Inspected;
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
-use super::resets::Resets;
 use super::storage::changed_list::Changed;
 use super::storage::group::{Group, GroupGuard, Groups};
 use super::storage::index::{Index, Place, Position};
@@ -44,6 +44,7 @@ use super::storage::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::storage::slot_array::Slots;
 use super::view::RowRef;
 use crate::decide::WaitingRoom;
+use reset_filter::Resets;
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 /// Every row of the table.

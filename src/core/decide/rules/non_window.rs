@@ -3,9 +3,9 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::decision::{Charge, DenialReason, StateKind, WindowState};
-use super::rules::compiled::WindowEntry;
-use super::window_check::seconds_until;
+use super::compiled::WindowEntry;
+use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
+use crate::decide::window_check::seconds_until;
 use crate::lease::bucket::balance::Shape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
 use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading};

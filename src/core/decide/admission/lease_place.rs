@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::gated::Request;
 use crate::decide::decision::{Charge, Decision, Outcome};
 use crate::decide::denial::unused_lease;
-use crate::decide::gate::PoolEntry;
+use crate::decide::rules::non_window::PoolEntry;
 use crate::decide::waiting::{Waiting, Woken};
 use crate::table::tokens::Short;
 

@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
+use super::operations::Clients;
 use super::record::{Override, OverrideKind};
 use super::table::Record as _;
-use super::{Clients, tier_id};
+use super::tier_id;
 use crate::decide::Charge;
 use bincode::{Decode, Encode};
 use siphasher::sip128::SipHasher24;

@@ -14,7 +14,7 @@ const PLACES: usize = 1024;
 const RESETS_MAX: u32 = 4096;
 
 /// How many resets there are, in all and by a part of the client's key.
-pub(super) struct Resets {
+pub(crate) struct Resets {
     live: AtomicU32,
     places: Box<[AtomicU32]>,
     most: u32,
@@ -22,7 +22,7 @@ pub(super) struct Resets {
 
 impl Resets {
     /// For a table of `rows` rows: resets take an eighth of it at most, and those of peers as much again.
-    pub(super) fn new(rows: u32) -> Self {
+    pub(crate) fn new(rows: u32) -> Self {
         Self {
             live: AtomicU32::new(0),
             places: (0..PLACES).map(|_| AtomicU32::new(0)).collect(),
@@ -32,7 +32,7 @@ impl Resets {
 
     /// Whether a client may have been reset.
     #[inline]
-    pub(super) fn may_concern(&self, key: KeyHash) -> bool {
+    pub(crate) fn may_concern(&self, key: KeyHash) -> bool {
         self.live.load(Relaxed) > 0 && self.place(key).load(Relaxed) > 0
     }
 
@@ -42,28 +42,28 @@ impl Resets {
     }
 
     /// How many are in force: one for each client and window.
-    pub(super) fn live(&self) -> u32 {
+    pub(crate) fn live(&self) -> u32 {
         self.live.load(Relaxed)
     }
 
     /// Whether operators may have `new` more in force.
-    pub(super) fn has_room_for(&self, new: usize) -> bool {
+    pub(crate) fn has_room_for(&self, new: usize) -> bool {
         new == 0 || self.live() as usize + new <= self.most as usize
     }
 
     /// Whether the row of another client finds room, which a peer told of.
-    pub(super) fn has_room_for_peers(&self) -> bool {
+    pub(crate) fn has_room_for_peers(&self) -> bool {
         self.live.load(Relaxed) < self.most * 2
     }
 
     /// A row of resets comes to life; before anybody can find it.
-    pub(super) fn add(&self, key: KeyHash) {
+    pub(crate) fn add(&self, key: KeyHash) {
         self.place(key).fetch_add(1, SeqCst);
         self.live.fetch_add(1, SeqCst);
     }
 
     /// It is gone.
-    pub(super) fn remove(&self, key: KeyHash) {
+    pub(crate) fn remove(&self, key: KeyHash) {
         self.live.fetch_sub(1, SeqCst);
         self.place(key).fetch_sub(1, SeqCst);
     }
