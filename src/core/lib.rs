@@ -3,6 +3,7 @@
 //! Start at [`decide::Limiter::check`], which decides a request. In reading order:
 //!
 //! - [`table`]: the lock-free counter table that request threads and the gossip thread share.
+//! - [`counters`]: that table with the pools, client records and waiting requests beside it.
 //! - [`decide`]: the admission decision, and requests that wait.
 //! - [`gossip`]: the state machine that replicates counters, and its wire format.
 //! - [`lease`]: burst protection for windows, token buckets and concurrency limits.
@@ -18,6 +19,7 @@
 
 pub mod bounded;
 pub mod clients;
+pub mod counters;
 pub mod decide;
 pub mod gossip;
 pub mod lease;

@@ -13,7 +13,7 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 ///
 /// For one (limit, key, window) the answers never fall, and those of all replicas never exceed `limit`
 /// together: this is what the promise of [`weir_rules::SyncMode::Bounded`] rests on. When an answer rises, since
-/// the roster decided after rows were made, [`crate::table::Counters::reassess`] tells the rows.
+/// the roster decided after rows were made, [`crate::counters::Counters::reassess`] tells the rows.
 pub trait Shares: Send + Sync {
     /// The share of `limit` hits for `key` in `window`; 0 while this replica has none.
     fn share(&self, limit: u64, key: KeyHash, window: Window) -> u64;

@@ -1,51 +1,30 @@
-//! Counts the hits that a reported rule serves, independently of its limits (docs/internals/adr/0068).
-//!
-//! Each rule or tier has a meter row for each client and reported period, which no decision reads. Records in the profile table
-//! describe these rows, so that a report needs no configuration for a finished window:
-//!
-//! - A **label** has the name of a tier, or the period of a meter, under its ID.
-//! - [`Terms`] have the tier and the limit of one window of a meter. A client with another tier or limit has its own.
+//! The periods for which a rule or tier reports usage, and the IDs of their rows.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
-use super::operations::Clients;
-use super::record::{ClientId, Profile, TierHistory};
-use super::table::LOCAL;
-use super::{family_id, family_name, tier_id};
-use crate::decide::reservation::Reservation;
-use crate::decide::rules::compiled::WindowEntry;
-use crate::decide::{Charge, Decision};
+use super::rule_settings::{family_id, tier_id};
+use crate::decide::rules::window::WindowEntry;
 use crate::table::schedule::Schedule;
-use weir_rules::{Companion, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
+use weir_rules::{Companion, Period, Rule, RuleId, UnixMillis};
 
 /// The meters of one rule or tier.
 pub(crate) struct Meter {
-    family: RuleId,
-    tier: RuleId,
-    name: String,
-    periods: Vec<MeteredPeriod>,
+    pub(super) family: RuleId,
+    pub(super) tier: RuleId,
+    pub(super) name: String,
+    pub(super) periods: Vec<MeteredPeriod>,
 }
 
-struct MeteredPeriod {
-    id: RuleId,
-    period: Period,
+pub(super) struct MeteredPeriod {
+    pub(super) id: RuleId,
+    pub(super) period: Period,
     /// The limits of the window of this period, if there is one.
-    schedule: Option<Schedule>,
+    pub(super) schedule: Option<Schedule>,
     /// It counts in the rows of the tier's rule.
-    is_borrowed: bool,
+    pub(super) is_borrowed: bool,
     /// The end of the last window whose records it has written.
-    described_until: AtomicU64,
-}
-
-/// The tier and the limit of the last request in a meter row.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Terms {
-    /// The [`tier_id`].
-    pub tier: RuleId,
-    /// Zero without a window of the row's period.
-    pub limit: u64,
+    pub(super) described_until: AtomicU64,
 }
 
 impl Meter {
@@ -84,146 +63,4 @@ impl Meter {
         };
         self.periods.iter().map(until).fold(now, UnixMillis::max)
     }
-}
-
-impl Clients<'_> {
-    /// Returns whether the rule at `place` is reported.
-    #[must_use]
-    pub fn is_metered(self, place: usize) -> bool {
-        self.limiter.table().meter(place).is_some()
-    }
-
-    /// Counts a `charge` that is served, if its rule is reported. `decision` is that of the rule, and can be the denial of a shadow
-    /// rule. With a `reservation`, the cost is counted when that is settled.
-    pub fn meter(
-        self,
-        charge: &Charge,
-        decision: &Decision,
-        mut reservation: Option<&mut Reservation>,
-        now: UnixMillis,
-    ) {
-        let table = self.limiter.table();
-        let Some(meter) = table.meter(charge.rule) else {
-            return;
-        };
-        for it in &meter.periods {
-            // In two windows, a report would count the request twice.
-            let mut states = decision.windows.iter();
-            let state = states
-                .find(|state| state.rule == charge.rule && state.is_window() && state.period == it.period);
-            let row = RowKey {
-                rule: it.id,
-                window: state.map_or_else(|| it.period.window_at(now), |state| state.window),
-                key: charge.key,
-            };
-            // A finished window of one second is not worth exporting.
-            if it.period.nominal() > Duration::from_secs(1) {
-                self.describe(meter, it, &row, now);
-            }
-            match &mut reservation {
-                Some(reservation) => reservation.add_meter(charge, row),
-                None => {
-                    self.limiter.counters().add(&row, charge.hits.get().into(), now);
-                }
-            }
-        }
-    }
-
-    /// Writes the records of `row` that are missing or outdated.
-    fn describe(self, meter: &Meter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
-        let (profiles, window, family) = (&self.store().profiles, row.window, meter.family);
-        let write = |client, name: String, terms: Terms| {
-            let next = profiles.get(client, |known| known.tier.since_millis.saturating_add(1));
-            let profile = Profile {
-                client,
-                name,
-                tier: TierHistory {
-                    since_millis: now.0.max(next.unwrap_or(0)),
-                    current: terms.tier.0,
-                    previous: terms.limit,
-                },
-                expires_millis: self.limiter.counters().until(row.rule, window).0,
-            };
-            profiles.merge(profile, LOCAL, now);
-        };
-        let policy = || it.schedule.as_ref().map(|schedule| schedule.at(window.start));
-        let terms = |own: Option<u64>| Terms {
-            tier: meter.tier,
-            limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
-        };
-        if it.described_until.load(Relaxed) != window.end.0 {
-            it.described_until.store(window.end.0, Relaxed);
-            write(label(family, meter.tier), meter.name.clone(), terms(None));
-            write(label(family, it.id), it.period.to_string(), terms(None));
-            if !it.is_borrowed {
-                write(
-                    terms_of(family, row.rule, window, KeyHash(0)),
-                    String::new(),
-                    terms(None),
-                );
-            }
-        }
-        if it.schedule.as_ref().is_some_and(|schedule| schedule.varies) {
-            let (client, last) = (
-                ClientId::new(family, row.key),
-                window.end.minus(Duration::from_millis(1)),
-            );
-            let own = self.store().window_limit(client, it.period, last);
-            let own = own.filter(|_| policy().is_some_and(|policy| policy.mode != SyncMode::Bounded));
-            let record = terms_of(family, row.rule, window, row.key);
-            let known = self.read_terms(record);
-            if known.map_or(it.is_borrowed || own.is_some(), |known| known != terms(own)) {
-                write(record, String::new(), terms(own));
-            }
-        }
-    }
-
-    /// Returns the periods that `rule` and all its tiers report according to the configuration.
-    #[must_use]
-    pub fn reported_periods(self, rule: &Rule) -> Vec<Period> {
-        let table = self.limiter.table();
-        let periods = table.client_rules.reported_periods.get(family_name(rule));
-        periods.cloned().unwrap_or_default()
-    }
-
-    /// Returns the periods that the rule at `place` reports, including those of its runtime limits.
-    #[must_use]
-    pub fn metered_periods(self, place: usize) -> Vec<Period> {
-        let table = self.limiter.table();
-        let periods = table.meter(place).into_iter().flat_map(|meter| &meter.periods);
-        periods.map(|it| it.period).collect()
-    }
-
-    /// Returns the recorded name of a tier, or period of a meter, of the rule `family`.
-    #[must_use]
-    pub fn label(self, family: RuleId, id: RuleId) -> Option<String> {
-        let name = self.store().profiles.get(label(family, id), |it| it.name.clone());
-        name.filter(|name| !name.is_empty())
-    }
-
-    /// Returns the recorded terms of a meter `row` of the rule `family`.
-    #[must_use]
-    pub fn terms(self, family: RuleId, row: &RowKey) -> Option<Terms> {
-        let read = |key| self.read_terms(terms_of(family, row.rule, row.window, key));
-        read(row.key).or_else(|| read(KeyHash(0)))
-    }
-
-    fn read_terms(self, record: ClientId) -> Option<Terms> {
-        self.store().profiles.get(record, |it| Terms {
-            tier: RuleId(it.tier.current),
-            limit: it.tier.previous,
-        })
-    }
-}
-
-fn label(family: RuleId, id: RuleId) -> ClientId {
-    ClientId::new(family, KeyHash(id.0.into()))
-}
-
-/// The terms of all clients have the key zero.
-fn terms_of(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
-    ClientId::new(
-        family,
-        KeyHash(key.0 ^ (u128::from(meter.0) << 64 | u128::from(window.start.0))),
-    )
 }

@@ -6,15 +6,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, RETENTION, TierHistory};
+use super::rule_settings::{ClientRules, family_id};
+use super::store::{ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX};
 use super::table::{LOCAL, ReadOptions};
-use super::{
-    ClientRules, ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX, RuleTraits, TraitsByRule, family_id,
-};
+use super::{RuleTraits, TraitsByRule};
 use crate::decide::rules::compiled::{ClientEntry, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
-use weir_rules::{
-    Hits, Identity, KeyHash, LimitKind, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit,
-};
+use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
 /// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
 const LASTING: Duration = Duration::from_secs(60);
@@ -505,49 +503,5 @@ impl<'l> Clients<'l> {
 
     pub(crate) fn store(self) -> &'l ClientStore {
         self.limiter.counters().client_store()
-    }
-}
-
-/// The lookups of decisions.
-impl ClientStore {
-    /// Returns the first result of `look` for the active runtime limits of `client`.
-    pub(crate) fn find_limit<T>(
-        &self,
-        client: ClientId,
-        now: UnixMillis,
-        look: impl Fn(&WindowLimit) -> Option<T>,
-    ) -> Option<T> {
-        let find = |it: &Override| it.limits.0.iter().filter(|_| it.is_active(now)).find_map(look);
-        self.limits.get(client, find).flatten()
-    }
-
-    /// Returns a number that changes with the runtime limits of any client.
-    pub(crate) fn limits_version(&self) -> u64 {
-        super::table::Stream::head(&self.limits)
-    }
-
-    /// Calls `visit` for every active override.
-    pub(crate) fn for_each(&self, kind: OverrideKind, now: UnixMillis, mut visit: impl FnMut(&Override)) {
-        let table = self.overrides(kind);
-        if table.families.is_unused() {
-            return;
-        }
-        table.for_each(|it| {
-            if it.is_active(now) {
-                visit(it);
-            }
-        });
-    }
-
-    pub(crate) fn window_limit(&self, client: ClientId, period: Period, now: UnixMillis) -> Option<u64> {
-        self.find_limit(client, now, |it| {
-            (it.kind() == LimitKind::Window && it.period == period).then(|| it.limit.hits())
-        })
-    }
-
-    /// Returns the start and the end of the active operator ban of `client`.
-    pub(crate) fn ban(&self, client: ClientId, now: UnixMillis) -> Option<(UnixMillis, UnixMillis)> {
-        let span = self.bans.get(client, |it| (it.since(), it.until()));
-        span.filter(|(_, until)| *until > now)
     }
 }

@@ -1,4 +1,4 @@
-//! What is asked of the limiter, and what it answers.
+//! The input and the result of a decision.
 
 use crate::table::RowRef;
 use crate::table::tokens::Short;
@@ -94,7 +94,8 @@ pub struct WindowState {
     pub reset_seconds: u64,
 }
 
-/// The limits other than windows that a [`WindowState`] can describe. The start of its window holds the kind.
+/// The limits other than windows that a [`WindowState`] can describe. Its fields are released, so the start of its
+/// window holds the kind. Only the two functions of this type know that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub(crate) enum StateKind {
@@ -104,6 +105,14 @@ pub(crate) enum StateKind {
 }
 
 impl StateKind {
+    /// Decodes the result of [`StateKind::window`]; `None` for a real window.
+    #[inline]
+    fn of(window: Window) -> Option<Self> {
+        let mut kinds = [Self::Bucket, Self::Concurrency, Self::Ban].into_iter();
+        kinds.find(|kind| window.start.0 == *kind as u64)
+    }
+
+    /// Encodes this kind and the time of the `reset` for [`WindowState::window`].
     pub(crate) fn window(self, reset: UnixMillis) -> Window {
         Window {
             start: UnixMillis(self as u64),
@@ -117,19 +126,19 @@ impl WindowState {
     #[inline]
     #[must_use]
     pub fn is_window(&self) -> bool {
-        self.window.start.0 < StateKind::Bucket as u64
+        StateKind::of(self.window).is_none()
     }
 
     /// Returns whether it describes a token bucket: `limit` is the burst, and `remaining` the tokens.
     #[must_use]
     pub fn is_bucket(&self) -> bool {
-        self.window.start.0 == StateKind::Bucket as u64
+        StateKind::of(self.window) == Some(StateKind::Bucket)
     }
 
     /// Returns whether it describes a concurrency limit.
     #[must_use]
     pub fn is_concurrency(&self) -> bool {
-        self.window.start.0 == StateKind::Concurrency as u64
+        StateKind::of(self.window) == Some(StateKind::Concurrency)
     }
 
     /// Returns whether the admitted `charge` has found this bucket full, or these slots free. Such a request names its key for operators.
@@ -145,17 +154,17 @@ impl WindowState {
     /// Returns whether it describes an active ban.
     #[must_use]
     pub fn is_ban(&self) -> bool {
-        self.window.start.0 == StateKind::Ban as u64
+        StateKind::of(self.window) == Some(StateKind::Ban)
     }
 
     /// Returns its name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
     #[must_use]
     pub fn label(&self) -> String {
-        match () {
-            () if self.is_bucket() => "rate".to_owned(),
-            () if self.is_concurrency() => "concurrent".to_owned(),
-            () if self.is_ban() => "ban".to_owned(),
-            () => self.period.to_string(),
+        match StateKind::of(self.window) {
+            Some(StateKind::Bucket) => "rate".to_owned(),
+            Some(StateKind::Concurrency) => "concurrent".to_owned(),
+            Some(StateKind::Ban) => "ban".to_owned(),
+            None => self.period.to_string(),
         }
     }
 }

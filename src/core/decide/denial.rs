@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::decision::{Decision, DenialReason, Due, Outcome, WindowState};
 use super::window_check::{Step, Stop, Terms, seconds_until};
+use crate::counters::Counters;
 use crate::table::sliding::{Counted, Usage};
 use crate::table::storage::slot::Counts;
 use crate::table::tokens::Short;
-use crate::table::{Counters, RowRef, sliding};
+use crate::table::{RowRef, sliding};
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis, Window};
 

@@ -7,9 +7,8 @@
 //! - `limiter`: the order of a decision.
 //! - `window_check`, `fail_policy`: the check of one window, and the fallback when a mode cannot decide.
 //! - `denial`, [`headers`]: the response to the client.
-//! - `gate`: a rule's bucket, concurrency limit, queue and ban.
 //! - `admission`, `waiting`: requests that wait for a lease or for tokens.
-//! - `hold`, `resets`: costs that are known later, and resets of a client's usage.
+//! - `reservation`, `resets`: costs that are known later, and resets of a client's usage.
 
 mod admission;
 mod decision;
@@ -17,7 +16,7 @@ mod denial;
 mod fail_policy;
 pub mod headers;
 mod limiter;
-pub(crate) mod reservation;
+mod reservation;
 mod resets;
 pub(crate) mod rules;
 #[cfg(test)]
@@ -28,8 +27,7 @@ mod window_check;
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
 pub use decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 pub use headers::HeaderNames;
-pub use limiter::bans_and_pools::{Ban, BanStats, KeyLoad};
-pub use limiter::{Adjustment, KeyUsage, Limiter};
+pub use limiter::{Adjustment, Ban, BanStats, KeyLoad, KeyUsage, Limiter};
 pub use reservation::Reservation;
 pub use resets::ResetError;
 pub use rules::active::Rules;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::decision::{Charge, WindowState};
 use super::window_check::Step;
+use crate::counters::Counters;
 use crate::lease::pool::PoolRef;
-use crate::table::Counters;
 use smallvec::SmallVec;
 use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
 

@@ -1,13 +1,14 @@
 //! One window asked for one charge: the steps that a decision is made of.
 
 use super::decision::{Charge, WindowState};
-use super::rules::compiled::WindowEntry;
+use super::rules::window::WindowEntry;
 use crate::clients::ClientId;
+use crate::counters::Counters;
 use crate::lease::window::participants::Lead;
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::sliding::Usage;
 use crate::table::storage::slot::{Ask, Counts, OWN_MAX, Offer, Taking};
-use crate::table::{Counters, Refusal, RowRef, sliding};
+use crate::table::{Refusal, RowRef, sliding};
 use smallvec::SmallVec;
 use weir_rules::{KeyHash, Limit, Overflow, RowKey, SyncMode, UnixMillis, Window};
 

@@ -9,8 +9,9 @@ use super::log::version_log::OriginIndex;
 use super::rows::origin::{OWN, Origin, Origins};
 use super::rows::store::RowStore;
 use crate::bounded::transfer::Transfers;
+use crate::counters::Counters;
 use crate::replica::ReplicaId;
-use crate::table::{Counters, RowRef};
+use crate::table::RowRef;
 use weir_rules::Now;
 
 /// What one peer looks like from here.

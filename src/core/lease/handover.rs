@@ -8,7 +8,6 @@ use crate::gossip::codec::Condition;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::{Leases, Support};
-use crate::table::Counters;
 use weir_rules::Now;
 
 impl Leases {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::Leases;
 use super::peers::link::Link;
+use crate::counters::Counters;
 use crate::gossip::codec::Condition;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origins;
-use crate::table::Counters;
 use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
 
 /// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.

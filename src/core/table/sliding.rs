@@ -3,10 +3,13 @@
 //! The limit applies to the count of the current window plus the part of the previous count that lies within one period
 //! before now, assuming that its hits were evenly spaced. A limit L therefore admits at most L hits in any window and at
 //! most (1 + s)·L in any interval of s periods (s ≤ 1), and never denies a client whose requests of cost c are at
-//! least c/L periods apart, if c divides L. Pure.
+//! least c/L periods apart, if c divides L. The functions are pure; the table supplies their inputs.
 
+use super::counter_table::CounterTable;
+use super::storage::group::Group;
 use super::storage::slot::LAST_HIT_MAX;
-use weir_rules::{UnixMillis, Window};
+use super::view::{RowRef, RowView};
+use weir_rules::{KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
 /// The hits that one window counted for a key.
 #[derive(Clone, Copy, Debug, Default)]
@@ -102,6 +105,83 @@ fn decayed(previous: Usage, request: Request, room: u64, window: Window) -> Unix
 
 fn length(window: Window) -> u64 {
     window.end.0.saturating_sub(window.start.0).max(1)
+}
+
+/// The resolution, in milliseconds, in which a slot stores the time of the last hit in `window`.
+fn last_hit_unit(window: Window) -> u64 {
+    let length = window.end.0.saturating_sub(window.start.0);
+    length.div_ceil(LAST_HIT_MAX).max(1)
+}
+
+impl CounterTable {
+    /// All that is known to be counted for `key` in `group`. A key whose row was evicted counts as much as a new row
+    /// would: it may be denied a little early, never late.
+    pub(crate) fn counted(&self, group: &Group, key: KeyHash, mode: SyncMode) -> Usage {
+        let (row, counts) = self.peek(group, group.fingerprint(key));
+        let (rule, window) = (group.rule, group.window);
+        let hits = if mode == SyncMode::Local {
+            counts.own
+        } else {
+            counts.total()
+        };
+        Usage {
+            hits: hits.saturating_sub(self.refunded(&RowKey { rule, window, key })),
+            last_hit: row.map_or(0, |row| self.last_hit(row, group.window)),
+        }
+    }
+
+    /// The row of the same key in the window before, if there is one and the rule's windows slide.
+    pub(crate) fn find_previous(&self, key: &RowKey) -> Option<RowRef> {
+        let window = self.policies.window_before(key.rule, key.window)?;
+        self.find(&RowKey { window, ..*key })
+    }
+
+    /// All that is known to count against the limit of a row at `now`: where windows slide, the one before weighs on it.
+    pub(crate) fn weight(&self, view: &RowView, now: UnixMillis) -> u64 {
+        let total = view.own.saturating_add(view.peers);
+        let total = self.net(&view.key, total);
+        if !view.slides() {
+            return total;
+        }
+        total.saturating_add(self.carried(&view.key, now))
+    }
+
+    /// Hits of the window before that still count at `now` in the one of `key`: see `sliding`.
+    pub(crate) fn carried(&self, key: &RowKey, now: UnixMillis) -> u64 {
+        self.carried_for(key, 1, now)
+    }
+
+    /// [`CounterTable::carried`] for a request of this `cost`.
+    pub(crate) fn carried_for(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
+        let Some(window) = self.policies.window_before(key.rule, key.window) else {
+            return 0;
+        };
+        let stated = self.stated_limit(key);
+        let key = &self.parent(key).unwrap_or(*key);
+        let policy = self.policies.of(key.rule, window);
+        let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
+        let group = self.find_group(key.rule, window);
+        let client = self.present_key(key.rule, window, key.key);
+        let previous = group.map_or_else(Usage::default, |group| self.counted(&group, client, mode));
+        let usual = || Some(self.policies.of(key.rule, key.window)?.limit);
+        let limit = stated.or_else(usual).unwrap_or(0);
+        carried(previous, Request { limit, cost }, key.window, now)
+    }
+
+    /// Records that the row in `slot`, of the sliding `window`, counted a hit at `now`.
+    pub(crate) fn note_hit(&self, slot: u32, window: Window, now: UnixMillis) {
+        let elapsed = now.min(window.end).0.saturating_sub(window.start.0);
+        self.rows
+            .slot(slot)
+            .raise_last_hit(elapsed / last_hit_unit(window));
+    }
+
+    /// Returns the milliseconds from the start of `window` to the last known hit of `row`, rounded down.
+    pub(crate) fn last_hit(&self, row: RowRef, window: Window) -> u64 {
+        self.rows
+            .slot_of(row)
+            .map_or(0, |slot| slot.last_hit() * last_hit_unit(window))
+    }
 }
 
 #[cfg(test)]

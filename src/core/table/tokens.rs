@@ -1,15 +1,14 @@
 //! Rights: where those of bounded rows come from, and who wants more of them.
 //!
 //! Owns the shares that rows begin with, and the lists of rows that are short of rights or were made before their share
-//! was known. The rule that spends rights stands in `slot.rs`; who may be given any, at the head of `rows.rs`.
+//! was known. The rule that spends rights stands in `slot.rs`; who may be given any, at the head of `rows/mod.rs`.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::view::RowRef;
+use super::counter_table::CounterTable;
+use super::view::{RowRef, RowView};
 use crate::bounded::share_source::{NoShares, Shares};
-use crate::decide::WaitingRoom;
 use arc_swap::ArcSwap;
 use crossbeam_queue::ArrayQueue;
 use weir_rules::{KeyHash, UnixMillis, Window};
@@ -56,7 +55,6 @@ pub(super) struct Rights {
     undecided: ArrayQueue<RowRef>,
     /// Windows that start later than this have all such rows in that list.
     all_listed_after: AtomicU64,
-    waiting: Arc<WaitingRoom>,
 }
 
 impl Default for Rights {
@@ -67,22 +65,11 @@ impl Default for Rights {
             wanted: ArrayQueue::new(WANTED_MAX),
             undecided: ArrayQueue::new(UNDECIDED_MAX),
             all_listed_after: AtomicU64::new(0),
-            waiting: Arc::default(),
         }
     }
 }
 
 impl Rights {
-    /// Says from now on what shares rows begin with.
-    pub(super) fn set_shares(&self, shares: Box<dyn Shares>) {
-        self.shares.store(shares.into());
-    }
-
-    /// Whether this replica has a share of windows that start at `start`.
-    pub(super) fn is_decided(&self, start: UnixMillis) -> bool {
-        self.shares.load().is_decided(start)
-    }
-
     /// What the row of `key` begins with, as far as is known.
     pub(super) fn first_share(&self, limit: u64, key: KeyHash, window: Window) -> FirstShare {
         let shares = self.shares.load();
@@ -93,7 +80,7 @@ impl Rights {
     }
 
     /// Shares may have risen: whoever makes a row at this time asks for its share once more.
-    pub(super) fn begin_round(&self) {
+    fn begin_round(&self) {
         self.round.fetch_add(1, SeqCst);
     }
 
@@ -110,32 +97,130 @@ impl Rights {
     }
 
     /// As [`Rights::note_undecided`], for a row that is to take no room in the list.
-    pub(super) fn note_unlisted(&self, start: UnixMillis) {
+    fn note_unlisted(&self, start: UnixMillis) {
         self.all_listed_after.fetch_max(start.0, SeqCst);
     }
 
     /// Takes those rows out of the list that are in it now; others that are listed meanwhile come behind them.
-    pub(super) fn take_undecided(&self) -> impl Iterator<Item = RowRef> + '_ {
+    fn take_undecided(&self) -> impl Iterator<Item = RowRef> + '_ {
         (0..self.undecided.len()).map_while(|_| self.undecided.pop())
     }
 
     /// Whether all rows of windows that start at `start` were in the list whose shares were not known.
-    pub(super) fn lists_all(&self, start: UnixMillis) -> bool {
+    fn lists_all(&self, start: UnixMillis) -> bool {
         start.0 > self.all_listed_after.load(SeqCst)
+    }
+}
+
+impl CounterTable {
+    /// Says from now on what shares rows begin with: none, until this is called. Rows that exist are told
+    /// by [`CounterTable::reassess`].
+    pub(crate) fn set_shares(&self, shares: Box<dyn Shares>) {
+        self.rights.shares.store(shares.into());
+    }
+
+    /// Whether this replica has a share of windows that start at `start`.
+    pub(crate) fn is_decided(&self, start: UnixMillis) -> bool {
+        self.rights.shares.load().is_decided(start)
+    }
+
+    /// Raises the rows that were made before this replica had a share of the windows that start at `start`, to
+    /// what `allowance` says of each, and wakes who waits for them. Called after [`Shares`] began to answer for
+    /// these windows. No row is missed: one that is being made asks [`Shares`] once more.
+    pub(crate) fn reassess(&self, start: UnixMillis, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
+        // A row that this misses was listed after the round began, and its maker asks again.
+        self.rights.begin_round();
+        let mut raise = |row: RowRef, view: &RowView| {
+            if view.bounded && view.key.window.start == start {
+                self.raise_and_wake(row, view.allowance, allowance(row, view));
+            }
+        };
+        for row in self.rights.take_undecided() {
+            let Some(view) = self.view(row) else { continue };
+            raise(row, &view);
+            // Those of a window that began before, and was not decided, may be so for its whole length: they are
+            // looked for if it is, and take no room from others until then.
+            if view.key.window.start > start {
+                self.rights.note_undecided(row, view.key.window.start);
+            } else if view.key.window.start < start {
+                self.rights.note_unlisted(view.key.window.start);
+            }
+        }
+        if !self.rights.lists_all(start) {
+            self.for_each_live(|row, view| raise(row, &view));
+        }
+    }
+
+    /// Raises every bounded row to what `allowance` says of it, and wakes who waits for it.
+    pub(crate) fn reassess_all(&self, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
+        self.rights.begin_round();
+        self.for_each_live(|row, view| {
+            if view.bounded {
+                self.raise_and_wake(row, view.allowance, allowance(row, &view));
+            }
+        });
+    }
+
+    /// As [`CounterTable::raise_allowance`], from `before`, and wakes who waits for what was gained.
+    pub(crate) fn raise_and_wake(&self, row: RowRef, before: u64, to: u64) {
+        let gained = to.saturating_sub(before);
+        if gained > 0 {
+            self.raise_allowance(row, to);
+            self.rows.watcher.allowance_raised(row, gained);
+        }
+    }
+
+    /// Raises what `row` may consume to `to`: its share and all grants it received. Never lowers it, and does
+    /// nothing to a row of a window that is over.
+    pub(crate) fn raise_allowance(&self, row: RowRef, to: u64) {
+        self.rows.raise_allowance(row, to);
+    }
+
+    /// Gives away up to `want` of the rights left to `row`, and returns how many: `None` once it is gone. They
+    /// are consumed here and now, and the row is handed out by [`CounterTable::take_changed`]; the grant may be
+    /// sent at any later time, or be lost, and the limit still holds.
+    pub(crate) fn take_rights(&self, row: RowRef, want: u64) -> Option<u64> {
+        let given = self.rows.slot_of(row)?.give(row.epoch, want)?;
+        if given > 0 {
+            self.mark_changed(row.slot);
+        }
+        Some(given)
+    }
+
+    /// Takes `hits` off the rights of `row`, whether it has so many left or not: others spent them before it had any.
+    pub(crate) fn consume(&self, row: RowRef, hits: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.consume(row.epoch, hits);
+            self.mark_changed(row.slot);
+        }
+    }
+
+    /// Stores what a bounded row shows as its peers' hits: what they are known to have spent, less the rights
+    /// that this replica gave away, at least 0. Unlike [`CounterTable::store_peers`] it may lower it, since rights
+    /// that were given away are not spent yet.
+    pub(crate) fn replace_peers(&self, row: RowRef, sum: u64) {
+        self.replace_peers_less(row, sum, 0);
+    }
+
+    /// [`CounterTable::replace_peers`] with the two apart: what the peers are known to have `spent`, and what this
+    /// replica has `given` away. More may have been given than was spent; the difference is what
+    /// [`RowView::outstanding`] shows, and decisions know that it is not used up.
+    pub(crate) fn replace_peers_less(&self, row: RowRef, spent: u64, given: u64) {
+        let most = |hits: u64| i64::try_from(hits).unwrap_or(i64::MAX);
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.replace_peers(row.epoch, most(spent) - most(given));
+        }
     }
 
     /// Puts `short` in the list of wanted rows; false when that is full.
-    pub(super) fn want(&self, short: Short) -> bool {
-        self.wanted.push(short).is_ok()
+    pub(crate) fn want(&self, short: Short) -> bool {
+        self.rights.wanted.push(short).is_ok()
     }
 
-    /// Takes the next out of that list.
-    pub(super) fn take_wanted(&self) -> Option<Short> {
-        self.wanted.pop()
-    }
-
-    /// Where requests wait for rights of rows.
-    pub(super) fn waiting(&self) -> &Arc<WaitingRoom> {
-        &self.waiting
+    /// The next row that a request found [`Short`]; several requests may have.
+    pub(crate) fn take_wanted(&self) -> Option<Short> {
+        // Each is looked at once, so rows that are gone hold up nobody for long.
+        let mut wanted = std::iter::from_fn(|| self.rights.wanted.pop());
+        wanted.find(|short| self.rows.slot_of(short.row).is_some())
     }
 }

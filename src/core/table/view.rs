@@ -1,4 +1,4 @@
-//! Rows and the table as those see them who do not decide: replication, the roster and metrics.
+//! References to rows, snapshots of rows and totals, for replication, the roster and metrics.
 
 use weir_rules::{RowKey, SyncMode, UnixMillis};
 
@@ -6,11 +6,19 @@ use weir_rules::{RowKey, SyncMode, UnixMillis};
 /// the row is evicted or forgotten, every use of the reference returns `None`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RowRef {
-    /// Index of the slot. There are a quarter more than [`super::Counters::capacity`], so that most rows find theirs
+    /// Index of the slot. There are a quarter more than [`crate::counters::Counters::capacity`], so that most rows find theirs
     /// vacant.
     pub slot: u32,
     /// Counts the tenants of the slot.
     pub epoch: u32,
+}
+
+/// An observer of single rows. The table calls it only when it evicts a row or raises an allowance.
+pub(crate) trait RowWatcher: Send + Sync {
+    /// Returns whether eviction should spare `row`.
+    fn is_watched(&self, row: RowRef) -> bool;
+    /// `row` may spend `gained` more hits.
+    fn allowance_raised(&self, row: RowRef, gained: u64);
 }
 
 /// A snapshot of one row.

@@ -8,13 +8,14 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::record::{Profile, RETENTION, TierHistory};
-use super::table::LOCAL;
+use super::table::{LOCAL, Table};
 use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, write};
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
 use crate::decide::Limiter;
 use crate::gossip::{Replication, ReplicationConfig};
 use weir_rules::{Identity, KeyHash, Now, Period, UnixMillis};
+use weir_rules::{Rule, RuleId};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const FAMILY: RuleId = RuleId(1);

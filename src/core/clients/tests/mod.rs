@@ -15,6 +15,7 @@ use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{Hits, Identity, KeyHash, Now, Period, RowKey, Significance, SyncMode, UnixMillis};
+use weir_rules::{Rule, RuleId};
 
 /// The start of an hour.
 pub(super) const NOW: UnixMillis = UnixMillis(1_767_571_200_000);

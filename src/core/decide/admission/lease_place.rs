@@ -9,32 +9,23 @@ use std::task::{Context, Poll};
 
 use smallvec::SmallVec;
 
-use super::gated::Request;
+use super::state::Request;
 use crate::decide::decision::{Charge, Decision, Outcome};
 use crate::decide::denial::unused_lease;
 use crate::decide::rules::non_window::PoolEntry;
 use crate::decide::waiting::{Waiting, Woken};
 use crate::table::tokens::Short;
 
-/// See the module.
+/// A request's tentative place in the queues for its leases.
 #[derive(Debug, Default)]
 pub(super) struct LeasePlace {
-    waiting: Option<Waiting<'static>>,
+    pub(super) waiting: Option<Waiting<'static>>,
 }
 
 impl LeasePlace {
-    pub(super) fn into_waiting(self) -> Option<Waiting<'static>> {
-        self.waiting
-    }
-
     /// Waits until the leases cover the request, or a window denies it. While this is pending, the caller wakes replication.
-    pub(super) fn poll(&mut self, request: Request<'_>, context: &mut Context<'_>) -> Poll<Option<Decision>> {
-        let Request {
-            limiter,
-            table,
-            charges,
-            now,
-        } = request;
+    pub(super) fn poll(&mut self, request: Request<'_>) -> Poll<Option<Decision>> {
+        let Request { limiter, table, .. } = request;
         let counters = limiter.counters();
         let is_own = |charge: &Charge| {
             table
@@ -42,7 +33,7 @@ impl LeasePlace {
                 .get(charge.rule)
                 .is_some_and(|rule| !weir_rules::counts_service(rule))
         };
-        let own: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_own).collect();
+        let own: SmallVec<[Charge; 2]> = request.charges.iter().copied().filter(is_own).collect();
         let steps = table.steps(&own, counters.lead());
         if counters.lead().is_free() || steps.is_empty() {
             return Poll::Ready(None);
@@ -50,7 +41,7 @@ impl LeasePlace {
         loop {
             let leases = steps
                 .iter()
-                .filter_map(|step| unused_lease(step, counters, now.wall));
+                .filter_map(|step| unused_lease(step, counters, request.now.wall));
             let (rows, unused): (SmallVec<[Short; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
             let is_new = self.waiting.as_ref().is_none_or(|waiting| !waiting.is_for(&rows));
             if is_new {
@@ -72,7 +63,7 @@ impl LeasePlace {
             }
             // A lease that arrived before it entered is noticed by the next report.
             waiting.announce();
-            match std::task::ready!(Pin::new(&mut *waiting).poll(context)) {
+            match std::task::ready!(Pin::new(&mut *waiting).poll(&mut Context::from_waker(request.waker))) {
                 Woken::Retry => {}
                 Woken::Exhausted => {
                     return Poll::Ready(waiting.denied_by().and_then(|row| request.denial_by(row)));

@@ -1,30 +1,26 @@
 //! The rules as a decision reads them: ids, limits and header names worked out beforehand.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicU64, fence};
 
 use super::active::{Rules, is_same};
 use super::amendment::Starts;
 use super::non_window::{Gate, ban_state};
+use super::window::WindowEntry;
 use crate::clients;
 use crate::clients::{ClientId, ClientRules, Meter};
+use crate::counters::Counters;
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::fail_policy::Failing;
 use crate::decide::headers::HeaderNames;
 use crate::decide::window_check::{Step, Steps};
 use crate::lease::window::participants::Lead;
-use crate::table::Counters;
 use crate::table::schedule::{Policy, Role, Schedule};
-use crate::table::sliding::Usage;
-use crate::table::storage::group::{Claim, Group};
-use arc_swap::{ArcSwapOption, Guard};
 use smallvec::SmallVec;
 use weir_rules::{
-    Algorithm, Companion, CountBy, KeyHash, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
-    Window, WindowLimit,
+    Algorithm, Companion, CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
+    WindowLimit,
 };
 
 /// The rules under one cluster-wide mode. Replaced as a whole.
@@ -67,34 +63,6 @@ impl ClientEntry {
     pub(crate) fn is_tracked(&self) -> bool {
         self.traits.reports || self.traits.tracks_tier
     }
-}
-
-/// One window of one rule.
-pub(crate) struct WindowEntry {
-    pub(crate) id: RuleId,
-    pub(crate) period: Period,
-    pub(crate) schedule: Schedule,
-    /// The window before still counts.
-    pub(crate) slides: bool,
-    /// Requests hold room here until their responses are known.
-    pub(crate) holds: bool,
-    /// Hits can be refunded.
-    pub(crate) refunds: bool,
-    /// The room of a key can differ from the limit: it `slides`, `refunds` or `varies`.
-    pub(crate) adjusts: bool,
-    /// The keys of its rows have different limits, by tier or by runtime change.
-    pub(crate) varies: bool,
-    /// The rule's family ID, if clients can have limits of their own.
-    pub(crate) client_limits: Option<RuleId>,
-    /// It belongs to a tier, and counts in the rows of the tier's rule.
-    is_borrowed: bool,
-    pub(crate) failing: Failing,
-    /// The group of the window in progress, so that neither calendar nor registry is asked each time.
-    current: ArcSwapOption<Group>,
-    /// The two things of it that a decision needs when the row exists.
-    recent: Recent,
-    /// The group of the window before, where that counts.
-    previous: ArcSwapOption<Group>,
 }
 
 impl RuleTable {
@@ -296,6 +264,12 @@ impl RuleTable {
         self.entries.get(rule)?.meter.as_deref()
     }
 
+    /// Returns the family IDs of all rules.
+    pub(crate) fn families(&self) -> BTreeSet<RuleId> {
+        let clients = self.entries.iter().filter_map(|entry| entry.client.as_deref());
+        clients.map(|client| client.family).collect()
+    }
+
     pub(crate) fn client_entry(&self, rule: usize) -> Option<&ClientEntry> {
         self.entries.get(rule)?.client.as_deref()
     }
@@ -431,132 +405,5 @@ impl fmt::Debug for RuleTable {
         f.debug_struct("RuleTable")
             .field("generation", &self.generation)
             .finish_non_exhaustive()
-    }
-}
-
-impl WindowEntry {
-    /// Returns a fixed window without refunds.
-    pub(crate) fn new(id: RuleId, period: Period, schedule: Schedule) -> Self {
-        Self {
-            id,
-            period,
-            schedule,
-            slides: false,
-            holds: false,
-            refunds: false,
-            adjusts: false,
-            varies: false,
-            client_limits: None,
-            is_borrowed: false,
-            failing: Failing::default(),
-            current: ArcSwapOption::empty(),
-            recent: Recent::default(),
-            previous: ArcSwapOption::empty(),
-        }
-    }
-
-    /// Returns the ID of the rows that requests count in when they are admitted.
-    pub(crate) fn counted_id(&self) -> RuleId {
-        if self.holds {
-            self.id.companion(Companion::Holds)
-        } else {
-            self.id
-        }
-    }
-
-    /// The group of the window that contains `now`; `None` at the bound of groups.
-    #[inline]
-    pub(crate) fn group_at(&self, counters: &Counters, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
-        let current = self.current.load();
-        match &*current {
-            Some(group) if group.window.contains(now) && !group.is_closed() => current,
-            _ => Guard::from_inner(self.turn(counters, now)),
-        }
-    }
-
-    #[cold]
-    fn turn(&self, counters: &Counters, now: UnixMillis) -> Option<Arc<Group>> {
-        let group = counters.group(self.counted_id(), self.period.window_at(now), Claim::Request, now);
-        self.current.store(group.clone());
-        if let Some(group) = &group {
-            self.recent.store(group.window, group.salt());
-        }
-        group
-    }
-
-    /// Returns the known count of `key` in the window before `window`.
-    pub(crate) fn previous(
-        &self,
-        counters: &Counters,
-        window: Window,
-        key: KeyHash,
-        mode: SyncMode,
-    ) -> Usage {
-        let known = self.previous.load();
-        if let Some(group) = &*known
-            && group.window.end == window.start
-            && !group.is_closed()
-        {
-            return counters.counted(group, key, mode);
-        }
-        // It may come to be only now: peers tell of the hits that they counted in it.
-        let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
-            return Usage::default();
-        };
-        let counted = counters.counted(&group, key, mode);
-        self.previous.store(Some(group));
-        counted
-    }
-
-    /// The window that contains `now` and the salt of its group, if it was looked up before.
-    #[inline]
-    pub(crate) fn window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
-        self.recent.load().filter(|(window, _)| window.contains(now))
-    }
-}
-
-/// A window and its salt, read without a shared write: a sequence lock whose readers and writers give up
-/// rather than wait. `version` is odd while the words change.
-#[derive(Default)]
-struct Recent {
-    version: AtomicU64,
-    start: AtomicU64,
-    end: AtomicU64,
-    salt_low: AtomicU64,
-    salt_high: AtomicU64,
-}
-
-impl Recent {
-    #[inline]
-    fn load(&self) -> Option<(Window, u128)> {
-        let version = self.version.load(Acquire);
-        let start = UnixMillis(self.start.load(Relaxed));
-        let end = UnixMillis(self.end.load(Relaxed));
-        let low = u128::from(self.salt_low.load(Relaxed));
-        let salt = u128::from(self.salt_high.load(Relaxed)) << 64 | low;
-        // A word of a later change brings, by the writer's Release fence, the odd version with it.
-        fence(Acquire);
-        let whole = version.is_multiple_of(2) && self.version.load(Relaxed) == version;
-        whole.then_some((Window { start, end }, salt))
-    }
-
-    #[expect(clippy::cast_possible_truncation, reason = "the two halves")]
-    fn store(&self, window: Window, salt: u128) {
-        let version = self.version.load(Relaxed);
-        let free = version.is_multiple_of(2);
-        if !free
-            || self
-                .version
-                .compare_exchange(version, version + 1, Acquire, Relaxed)
-                .is_err()
-        {
-            return;
-        }
-        fence(Release);
-        self.start.store(window.start.0, Relaxed);
-        self.end.store(window.end.0, Relaxed);
-        self.salt_low.store(salt as u64, Relaxed);
-        self.salt_high.store((salt >> 64) as u64, Relaxed);
-        self.version.store(version + 2, Release);
     }
 }

@@ -3,13 +3,13 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use super::compiled::WindowEntry;
+use super::window::WindowEntry;
+use crate::counters::Counters;
 use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
 use crate::decide::window_check::seconds_until;
 use crate::lease::bucket::balance::Shape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
 use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading};
-use crate::table::Counters;
 use crate::table::register::Registers;
 use crate::table::schedule::{Policy, Role, Schedule};
 use smallvec::SmallVec;

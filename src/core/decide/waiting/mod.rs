@@ -22,8 +22,8 @@ use crossbeam_queue::SegQueue;
 use smallvec::SmallVec;
 
 pub(crate) use self::leases::Demand;
-use crate::table::RowRef;
 use crate::table::tokens::Short;
+use crate::table::{RowRef, RowWatcher};
 
 /// Most that wait for one row: a hot key does not fill the room, and whoever comes later than so many would
 /// hardly be served within the time that requests wait.
@@ -177,6 +177,17 @@ impl Default for WaitingRoom {
 }
 
 /// The side that requests use.
+impl RowWatcher for WaitingRoom {
+    /// Returns whether a request waits for a lease of `row`.
+    fn is_watched(&self, row: RowRef) -> bool {
+        self.briefly_inside.load(Relaxed) > 0 && waiters(&self.shard(row), row).next().is_some()
+    }
+
+    fn allowance_raised(&self, row: RowRef, gained: u64) {
+        self.rights_came(row, gained);
+    }
+}
+
 impl WaitingRoom {
     /// Enters a request that lacks rights of these rows. From now on it is woken when they come, so it has to
     /// decide once more before it waits. `None` when too many wait already.
@@ -253,11 +264,6 @@ impl WaitingRoom {
         let shard = self.shard(row);
         let hits = waiters(&shard, row).map(|waiter| waiter.hits);
         hits.max().unwrap_or(0)
-    }
-
-    /// Returns whether a request waits for a lease of `row`.
-    pub(crate) fn is_awaited(&self, row: RowRef) -> bool {
-        self.briefly_inside.load(Relaxed) > 0 && waiters(&self.shard(row), row).next().is_some()
     }
 
     /// `gained` more hits may be spent in `row`: wakes as many of those who wait for it as that may serve, and

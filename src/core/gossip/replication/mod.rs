@@ -45,7 +45,7 @@ use crate::lease::peers::stall::GossipStatus;
 use crate::lease::{Leases, Support};
 use crate::membership::View;
 use crate::replica::ReplicaId;
-use crate::table::{Counters, RowRef};
+use crate::table::RowRef;
 use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
 /// The replication state machine of one node.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::balance::Shape;
 use crate::clients::{ClientId, OverrideKind};
+use crate::counters::Counters;
 use crate::lease::pool::{Pool, PoolKey, Sharing};
-use crate::table::Counters;
 use crate::table::register::Registers;
 use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
 

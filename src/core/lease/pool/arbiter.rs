@@ -7,6 +7,7 @@ use super::PoolKey;
 use super::holder::{Holding, Trigger};
 use super::ledger::{PoolCluster, PoolLedger};
 use super::message::PoolReport;
+use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;
@@ -17,7 +18,6 @@ use crate::lease::peers::arbiters::Arbiters;
 use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
 use crate::lease::slots::standby::Standby;
 use crate::lease::timed_table::Table;
-use crate::table::Counters;
 use crate::table::register::Registers;
 use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
 

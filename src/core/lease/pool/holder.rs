@@ -4,6 +4,7 @@ use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
 use super::state::{ANSWER_LASTS, Pool, Sharing};
+use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::OWN;

@@ -27,7 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use self::state::Urgency;
 use super::bucket::shape::{Bucket, Buckets, client_shape};
-use crate::table::Counters;
+use crate::counters::Counters;
 use crate::table::register::Registers;
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;

@@ -6,8 +6,8 @@ use std::task::Waker;
 
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};
+use crate::counters::Counters;
 use crate::lease::bucket::balance::Shape;
-use crate::table::Counters;
 use crate::table::register::Registers;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};

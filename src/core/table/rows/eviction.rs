@@ -96,7 +96,7 @@ impl Rows {
         self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
-    /// Looks up the waiting requests only for a victim, because that takes a lock.
+    /// Asks the watcher only for a victim, because that takes a lock.
     fn choose_unawaited(&self, candidates: &mut [Candidate], newcomer: &Group) -> Option<Victim> {
         loop {
             let victim = self.choose(candidates, newcomer)?;
@@ -104,7 +104,7 @@ impl Rows {
             let unmarked = candidates
                 .iter_mut()
                 .find(|one| one.slot == victim.slot && !one.is_awaited);
-            match unmarked.filter(|_| row.is_some_and(|row| self.waiting.is_awaited(row))) {
+            match unmarked.filter(|_| row.is_some_and(|row| self.watcher.is_watched(row))) {
                 Some(candidate) => candidate.is_awaited = true,
                 None => return Some(victim),
             }

@@ -42,8 +42,7 @@ use super::storage::group::{Group, GroupGuard, Groups};
 use super::storage::index::{Index, Place, Position};
 use super::storage::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::storage::slot_array::Slots;
-use super::view::RowRef;
-use crate::decide::WaitingRoom;
+use super::view::{RowRef, RowWatcher};
 use reset_filter::Resets;
 use weir_rules::{KeyHash, UnixMillis, Window};
 
@@ -54,7 +53,7 @@ pub(super) struct Rows {
     groups: Groups,
     changed: Changed,
     resets: Resets,
-    waiting: Arc<WaitingRoom>,
+    pub(super) watcher: Arc<dyn RowWatcher>,
     /// Rows that live or are being made.
     live: AtomicU32,
     rows_max: u32,
@@ -93,7 +92,7 @@ const ROWS_MAX: u32 = 1 << 29;
 
 impl Rows {
     /// Room for `rows` rows, at least 64 so that one decision's rows never crowd each other out.
-    pub(super) fn new(rows: u32, waiting: Arc<WaitingRoom>) -> Self {
+    pub(super) fn new(rows: u32, watcher: Arc<dyn RowWatcher>) -> Self {
         let rows = rows.clamp(64, ROWS_MAX);
         Self {
             slots: Slots::new(rows),
@@ -101,7 +100,7 @@ impl Rows {
             groups: Groups::new(),
             changed: Changed::new(),
             resets: Resets::new(rows),
-            waiting,
+            watcher,
             live: AtomicU32::new(0),
             rows_max: rows,
             rights_end: AtomicU64::new(0),

@@ -1,4 +1,4 @@
-//! Which clients were reset, as decisions ask it: see `decide/resets.rs` for what a reset is.
+//! A counting filter of the clients that were reset. `decide/resets.rs` explains resets.
 //!
 //! While there is none, that costs a decision one relaxed load. While there are some, it costs two, but for the
 //! clients that were reset and those that share a place with one.

@@ -3,16 +3,21 @@
 mod tokens;
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Barrier;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Barrier};
 use std::thread;
 
 use crdts::{CmRDT, CvRDT, Dot, GCounter};
 use proptest::prelude::*;
-use weir_rules::{KeyHash, Limit};
+use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
+use super::schedule::Schedule;
+use super::storage::group::Group;
+use super::storage::slot::Counts;
 use super::*;
+use crate::counters::Counters;
+use crate::lease::window::participants::Lead;
 
 pub(super) const RULE: RuleId = RuleId(7);
 pub(super) const NOW: UnixMillis = UnixMillis(60_500);

@@ -7,8 +7,11 @@ use std::thread;
 
 use super::tests::{NOW, Table, key, row_key, schedules, together, window};
 use crate::bounded::share_source::Shares;
+use crate::lease::window::participants::Lead;
+use crate::table::storage::slot::Counts;
 use crate::table::*;
 use weir_rules::KeyHash;
+use weir_rules::{Hits, RowKey, SyncMode, UnixMillis, Window};
 
 const LIMIT: u64 = 10_000;
 

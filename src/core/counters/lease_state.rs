@@ -4,10 +4,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use super::{Counters, RowRef, RowView};
+use super::Counters;
 use crate::lease::window::participants::Lead;
 use crate::lease::window::size;
 use crate::lease::window::size::Lease;
+use crate::table::{RowRef, RowView};
 use weir_rules::{SyncMode, UnixMillis};
 
 /// The lease parameters that apply to all rows.
@@ -110,25 +111,6 @@ impl Counters {
     #[inline]
     pub(crate) fn is_batching(&self) -> bool {
         self.lease_terms.batches_first_half.load(Relaxed)
-    }
-
-    /// Returns the explicit lease of `row`.
-    pub(crate) fn lease(&self, row: RowRef) -> Option<Lease> {
-        let slot = self.rows.slot_of(row)?;
-        slot.counts(slot.state()).lease()
-    }
-
-    /// Replaces the lease of `row`, which must not be bounded.
-    pub(crate) fn set_lease(&self, row: RowRef, lease: Lease) {
-        if let Some(slot) = self.rows.slot_of(row) {
-            slot.set_lease(row.epoch, lease);
-        }
-    }
-
-    /// Gives up the unused part of every explicit lease.
-    pub(crate) fn revoke_leases(&self) {
-        self.rows
-            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.

@@ -5,14 +5,14 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::Counters;
-use super::storage::slot::Counts;
+use crate::table::CounterTable;
+use crate::table::storage::slot::Counts;
 use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
 
 /// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
 const SPREAD: u32 = 0x9e37_79b9;
 
-impl Counters {
+impl CounterTable {
     /// Converts between the key of a client and that of its current holds, in either direction.
     pub(crate) fn toggle_generation(&self, holds: &RowKey) -> KeyHash {
         toggle(holds.key, self.generation(holds))

@@ -1,13 +1,20 @@
 //! Reads and writes companion rows (`Companion`), and counts hits regardless of a limit.
+//!
+//! - `resets`: the rows that count the resets of a client.
+//! - `hold_generations`: the registers that move a client's holds to new rows.
+
+mod hold_generations;
+mod resets;
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use super::register::Classes;
+use super::counter_table::CounterTable;
 use super::schedule::{Policy, Role};
 use super::storage::group::Claim;
+use super::storage::register_format::Classes;
 use super::storage::slot::{Counts, OWN_MAX};
-use super::{Counters, RowRef};
+use super::view::RowRef;
 use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
 
 /// The companions that may exist. A node without any skips the lookups.
@@ -33,7 +40,7 @@ impl Counts {
     }
 }
 
-impl Counters {
+impl CounterTable {
     /// Returns the counts of a row, or those that it would start with.
     pub(crate) fn counts_of(&self, key: &RowKey) -> Counts {
         self.find_group(key.rule, key.window)
@@ -48,8 +55,7 @@ impl Counters {
     }
 
     /// Returns the part of the hits of a row that was refunded.
-    #[must_use]
-    pub fn refunded(&self, key: &RowKey) -> u64 {
+    pub(crate) fn refunded(&self, key: &RowKey) -> u64 {
         if !self.is_refundable(key.rule) {
             return 0;
         }

@@ -1,0 +1,76 @@
+//! The settings and the IDs by which rules refer to client records.
+
+use std::collections::{BTreeSet, HashMap};
+
+use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, TraitsByRule, family_name};
+
+/// Parts of header and parameter names that suggest a credential.
+const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
+
+/// The inputs of a rule table that concern single clients.
+#[derive(Clone, Default)]
+pub(crate) struct ClientRules {
+    pub(crate) traits: TraitsByRule,
+    /// The sorted periods that the configuration reports, by the name of the rule. Its tiers have the same.
+    pub(super) reported_periods: HashMap<String, Vec<Period>>,
+    /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
+    pub(crate) with_limits: BTreeSet<RuleId>,
+    /// Those with an active or recent operator ban.
+    pub(crate) with_bans: BTreeSet<RuleId>,
+}
+
+impl ClientRules {
+    pub(super) fn new(configured: &[Rule], traits: TraitsByRule) -> Self {
+        let mut new = Self {
+            traits,
+            ..Self::default()
+        };
+        for rule in configured {
+            let periods = new.periods_of(rule);
+            if !periods.is_empty() {
+                new.reported_periods.insert(family_name(rule).to_owned(), periods);
+            }
+        }
+        new
+    }
+
+    /// Returns the sorted periods that `rule` reports with the windows that it has.
+    pub(crate) fn periods_of(&self, rule: &Rule) -> Vec<Period> {
+        let traits = self.traits_of(rule);
+        let own = rule.counted_windows().map(|it| it.period);
+        let own = own.filter(|_| traits.reports && traits.report_period.is_none());
+        let shared = self.reported_periods.get(family_name(rule)).into_iter().flatten();
+        let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
+        all.into_iter().collect()
+    }
+
+    pub(crate) fn traits_of(&self, rule: &Rule) -> RuleTraits {
+        self.traits.get(&rule.name).copied().unwrap_or_default()
+    }
+}
+
+/// Returns the ID that a rule and all its tiers have in common.
+#[must_use]
+pub fn family_id(rule: &Rule) -> RuleId {
+    RuleIds::of_family(rule).of("clients")
+}
+
+/// Returns the ID by which nodes refer to one rule or tier.
+#[must_use]
+pub fn tier_id(rule: &Rule) -> RuleId {
+    RuleIds::of_rule(rule).of("tier")
+}
+
+/// Returns whether the values of `count_by` are likely to be credentials, judging by its name.
+pub(crate) fn looks_like_credential(count_by: &CountBy) -> bool {
+    let has_word = |name: &str| {
+        let name = name.to_ascii_lowercase();
+        CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+    };
+    count_by.parts().iter().any(|part| match part {
+        CountBy::Cookie(_) => true,
+        CountBy::Header(name) => has_word(name.as_str()),
+        CountBy::Query(name) => has_word(name),
+        _ => false,
+    })
+}

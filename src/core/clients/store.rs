@@ -1,0 +1,99 @@
+//! The three tables of client records on a node, and the lookups that decisions make in them.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+
+use super::record::{ClientId, Override, OverrideKind, Profile};
+use super::table::{Stream, Table};
+use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
+
+/// The most runtime limits, and the most operator bans, that are active at once.
+pub const OVERRIDES_MAX: usize = 50_000;
+/// The most names of rate-limited clients that are replicated without `report`: about 13 MB.
+pub(super) const LIMITED_NAMES_MAX: usize = 65_536;
+
+/// All records of a node.
+pub(crate) struct ClientStore {
+    pub(super) limits: Table<Override>,
+    pub(super) bans: Table<Override>,
+    pub(super) profiles: Table<Profile>,
+    /// Some rule records every client.
+    pub(super) has_tracked_rules: AtomicBool,
+}
+
+impl ClientStore {
+    /// The number of [`ClientStore::streams`].
+    pub(crate) const STREAMS: usize = 3;
+    /// The index of the stream with names and tiers, which is not urgent.
+    pub(crate) const PROFILES: usize = 2;
+
+    /// Creates the store for a counter table of `rows` rows.
+    pub(crate) fn new(rows: u32) -> Self {
+        // Twice the local bound leaves room for removal records, and for writes on both sides of a partition.
+        Self {
+            limits: Table::new(32, 2 * OVERRIDES_MAX),
+            bans: Table::new(32, 2 * OVERRIDES_MAX),
+            profiles: Table::new(256, rows as usize + LIMITED_NAMES_MAX),
+            has_tracked_rules: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the tables in their order on the wire.
+    pub(crate) fn streams(&self) -> [&dyn Stream; Self::STREAMS] {
+        [&self.limits, &self.bans, &self.profiles]
+    }
+
+    /// Sets the rules whose overrides count toward [`OVERRIDES_MAX`].
+    pub(crate) fn configure(&self, families: BTreeSet<RuleId>) {
+        self.limits.families.configure(families.clone());
+        self.bans.families.configure(families);
+    }
+
+    pub(super) fn overrides(&self, kind: OverrideKind) -> &Table<Override> {
+        match kind {
+            OverrideKind::Limits => &self.limits,
+            OverrideKind::Ban => &self.bans,
+        }
+    }
+
+    /// Returns the first result of `look` for the active runtime limits of `client`.
+    pub(crate) fn find_limit<T>(
+        &self,
+        client: ClientId,
+        now: UnixMillis,
+        look: impl Fn(&WindowLimit) -> Option<T>,
+    ) -> Option<T> {
+        let find = |it: &Override| it.limits.0.iter().filter(|_| it.is_active(now)).find_map(look);
+        self.limits.get(client, find).flatten()
+    }
+
+    /// Returns a number that changes with the runtime limits of any client.
+    pub(crate) fn limits_version(&self) -> u64 {
+        self.limits.head()
+    }
+
+    /// Calls `visit` for every active override.
+    pub(crate) fn for_each(&self, kind: OverrideKind, now: UnixMillis, mut visit: impl FnMut(&Override)) {
+        let table = self.overrides(kind);
+        if table.families.is_unused() {
+            return;
+        }
+        table.for_each(|it| {
+            if it.is_active(now) {
+                visit(it);
+            }
+        });
+    }
+
+    pub(crate) fn window_limit(&self, client: ClientId, period: Period, now: UnixMillis) -> Option<u64> {
+        self.find_limit(client, now, |it| {
+            (it.kind() == LimitKind::Window && it.period == period).then(|| it.limit.hits())
+        })
+    }
+
+    /// Returns the start and the end of the active operator ban of `client`.
+    pub(crate) fn ban(&self, client: ClientId, now: UnixMillis) -> Option<(UnixMillis, UnixMillis)> {
+        let span = self.bans.get(client, |it| (it.since(), it.until()));
+        span.filter(|(_, until)| *until > now)
+    }
+}

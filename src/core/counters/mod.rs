@@ -1,0 +1,83 @@
+//! The state that request threads and the gossip thread share: the counter table, and the parts beside it.
+//!
+//! - `lease_state`: the lease parameters of all rows, and the lease of one row.
+//! - `bucket_levels`: stores the balance of a pool's token bucket in the table.
+//! - `released`: the released methods that forward to the table.
+
+mod bucket_levels;
+pub(crate) mod lease_state;
+mod released;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use self::lease_state::LeaseTerms;
+use crate::clients::ClientStore;
+use crate::decide::WaitingRoom;
+use crate::lease::peers::heartbeat::Pulse;
+use crate::lease::pool::Pools;
+use crate::table::CounterTable;
+
+/// The counter table of a node, with its pools, client records, waiting requests and lease parameters.
+///
+/// It dereferences to the table. Code that needs only rows takes a [`CounterTable`].
+pub struct Counters {
+    table: CounterTable,
+    pools: Pools,
+    client_store: Box<ClientStore>,
+    waiting: Arc<WaitingRoom>,
+    lease_terms: LeaseTerms,
+    pulse: Pulse,
+}
+
+impl Counters {
+    /// Creates the state for a table of `rows` rows.
+    pub(crate) fn new(rows: u32) -> Self {
+        let waiting = Arc::<WaitingRoom>::default();
+        Self {
+            table: CounterTable::new(rows, Arc::<WaitingRoom>::clone(&waiting)),
+            pools: Pools::new(rows),
+            client_store: Box::new(ClientStore::new(rows)),
+            waiting,
+            lease_terms: LeaseTerms::default(),
+            pulse: Pulse::default(),
+        }
+    }
+
+    /// Returns the token buckets and concurrency limits.
+    pub(crate) fn pools(&self) -> &Pools {
+        &self.pools
+    }
+
+    pub(crate) fn client_store(&self) -> &ClientStore {
+        &self.client_store
+    }
+
+    /// Where requests wait for rights of rows.
+    #[must_use]
+    pub fn waiting(&self) -> &Arc<WaitingRoom> {
+        &self.waiting
+    }
+
+    /// Up to when the counts of peers are known.
+    #[inline]
+    #[must_use]
+    pub fn pulse(&self) -> &Pulse {
+        &self.pulse
+    }
+
+    /// Returns how often the level of a token bucket was dropped for lack of room, so that the bucket may have refilled early.
+    #[must_use]
+    pub fn bucket_levels_dropped(&self) -> u64 {
+        self.table.levels_dropped() + self.pools().levels_dropped()
+    }
+}
+
+impl Deref for Counters {
+    type Target = CounterTable;
+
+    #[inline]
+    fn deref(&self) -> &CounterTable {
+        &self.table
+    }
+}

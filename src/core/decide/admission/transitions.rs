@@ -1,0 +1,410 @@
+//! The transitions between the stages of a request whose rules have a ban, a queue, a bucket or a concurrency limit.
+//!
+//! The order is: bans, the queues of windows, the client's own pools, the pools that clients share, windows. Slots and tokens
+//! are given back if a later stage denies the request or its client disconnects, so it counts under all limits or none.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::task::Poll;
+use std::time::Duration;
+
+use super::stage::{Plan, Planned, PoolWait, QueueWait, Stage};
+use super::state::{AdmissionEnd, LeaseStatus, Request, State};
+use super::windows::WindowWait;
+use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
+use crate::decide::rules::non_window::{Gate, PoolEntry};
+use crate::lease::pool::{Claim, Progress, Queue, Wait};
+use crate::lease::window::participants::Lead;
+use weir_rules::Now;
+
+/// A queued request retries at least this often while a window's room depends on other requests or nodes.
+const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
+/// It retries at least this often, to notice a reset or a raised limit.
+const SLEEP_MAX: Duration = Duration::from_millis(250);
+/// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
+const JITTER_ROUND_TRIPS: u32 = 4;
+
+/// The next stage, and whether the current poll continues with it.
+type Next = ControlFlow<Stage, Stage>;
+
+/// One poll of such a request.
+pub(super) struct Transitions<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) plan: &'a mut Plan,
+    pub(super) request: Request<'a>,
+}
+
+impl Transitions<'_> {
+    /// Advances from `stage` until the request waits or is done.
+    pub(super) fn run(mut self, mut stage: Stage) -> Stage {
+        loop {
+            let next = match stage {
+                Stage::Start => self.start(),
+                Stage::Queued(wait) => self.poll_queue(wait),
+                Stage::Sleep { until } if self.request.now.monotonic < until => Break(stage),
+                Stage::Sleep { .. } | Stage::Attempt => self.attempt(),
+                Stage::Reserve { until } => self.poll_reserve(until),
+                Stage::Pool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
+                Stage::Windows(wait) => self.poll_windows(wait),
+                Stage::Done(_) => Break(stage),
+            };
+            match next {
+                Continue(next) => stage = next,
+                Break(last) => return last,
+            }
+        }
+    }
+
+    fn start(&mut self) -> Next {
+        let Request { table, charges, .. } = self.request;
+        let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
+        self.plan.started = self.request.now.monotonic;
+        if let Some(state) = table.operator_ban(counters, charges, now) {
+            return self.deny(Decision::denied_by(state, DenialReason::DenyList));
+        }
+        let mut busy = None;
+        for charge in charges {
+            let Some(gate) = table.gate(charge.rule) else {
+                continue;
+            };
+            if let Some(state) = gate.banned(counters, charge, now) {
+                return self.deny(Decision::denied_by(state, DenialReason::DenyList));
+            }
+            let (charge, queue) = (*charge, self.rest_of(gate.queue));
+            let pools = gate.pools_of(counters, charge.key, now);
+            self.plan
+                .pools
+                .extend(pools.map(|pool| Planned { charge, pool, queue }));
+            let has_windows = !table.windows(charge.rule).is_empty();
+            let takes_turns = has_windows && queue.is_some() || self.rest_of(gate.response_queue).is_some();
+            if takes_turns && gate.turn(charge.key).read(counters, 1, now).held > 0 {
+                busy = busy.or(Some(charge));
+            }
+        }
+        // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
+        // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
+        // tokens while they wait and start at once. All requests take slots in the same order.
+        self.plan.pools.sort_by_key(|Planned { pool, queue, .. }| {
+            let is_paced = queue.is_some() && pool.shape.is_bucket();
+            (
+                pool.is_common,
+                queue.is_none(),
+                is_paced,
+                pool.shape.capacity,
+                pool.stable_id,
+            )
+        });
+        busy.map_or(Continue(Stage::Attempt), |charge| self.join_queue(charge))
+    }
+
+    // The queues of windows.
+
+    /// Returns the queue of the rule at `place` with the wait that is left, if this request may use it.
+    fn queue_of(&self, place: usize) -> Option<Queue> {
+        self.rest_of(self.request.table.gate(place)?.queue)
+    }
+
+    /// Like [`Transitions::queue_of`], but prefers the longer queue for requests that wait for the responses to others.
+    fn longest_queue_of(&self, place: usize) -> Option<Queue> {
+        let gate = self.request.table.gate(place)?;
+        self.rest_of(gate.response_queue)
+            .or_else(|| self.rest_of(gate.queue))
+    }
+
+    fn rest_of(&self, queue: Option<Queue>) -> Option<Queue> {
+        let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
+        let waited = self.request.now.monotonic - self.plan.started;
+        let wait = queue.wait.saturating_sub(waited);
+        (!wait.is_zero()).then_some(Queue { wait, ..queue })
+    }
+
+    /// Enters the queue for the windows of the rule of `charge`.
+    fn join_queue(&mut self, charge: Charge) -> Next {
+        let Request { limiter, now, .. } = self.request;
+        self.plan.turn = None;
+        let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
+            let turn = self.request.table.gate(charge.rule)?.turn(charge.key);
+            let behind_first = Wait::InQueue(Queue {
+                requests_max: queue.requests_max - 1,
+                ..queue
+            });
+            let claim = Claim::new(limiter.counters(), turn, 1, behind_first, now.wall)?;
+            let until = now.monotonic + queue.wait;
+            Some(Stage::Queued(Box::new(QueueWait { charge, claim, until })))
+        });
+        joined.map_or_else(|| self.deny_queued(&charge), Continue)
+    }
+
+    fn poll_queue(&mut self, mut wait: Box<QueueWait>) -> Next {
+        let Request { now, waker, .. } = self.request;
+        match wait.claim.poll(waker, now.wall) {
+            Progress::Granted => {
+                self.plan.turn = Some((wait.charge.rule, wait.claim));
+                Continue(Stage::Attempt)
+            }
+            Progress::Waiting(_) if now.monotonic < wait.until => {
+                self.state.waited.in_rule_queue = true;
+                Break(Stage::Queued(wait))
+            }
+            _ => self.deny_queued(&wait.charge),
+        }
+    }
+
+    /// Denies a request that has found no place, or no end, in the queue for the windows of `charge`.
+    fn deny_queued(&mut self, charge: &Charge) -> Next {
+        let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
+        let mut decision = self.request.peek_windows();
+        let gate = self.request.table.gate(charge.rule);
+        let is_own = |state: &WindowState| state.rule == charge.rule;
+        if let Some(bucket) = gate.and_then(Gate::bucket)
+            && !decision.windows.iter().any(is_own)
+        {
+            let reading = bucket.of(charge.key).read(counters, 0, now);
+            let state = bucket.state(charge.rule, reading, true, now);
+            decision.windows.push(state);
+        }
+        if decision.outcome == Outcome::Admitted
+            && let Some(window) = decision.windows.iter().position(is_own)
+        {
+            // The room is for the requests in the queue.
+            decision.outcome = Outcome::Denied { window };
+            if gate.is_some_and(|gate| gate.response_queue.is_some()) {
+                decision.reason = DenialReason::InFlight;
+            }
+            decision.windows[window].remaining = 0;
+            decision.windows[window].reset_seconds = 1;
+        }
+        self.deny(decision)
+    }
+
+    // The pools.
+
+    fn attempt(&mut self) -> Next {
+        if !self.plan.pools.is_empty() {
+            // A request that a window denies must not take tokens from others, even briefly.
+            let decision = self.request.peek_windows();
+            if decision.outcome != Outcome::Admitted {
+                return self.queue_or_deny(decision);
+            }
+        }
+        self.ask_next()
+    }
+
+    /// Asks the next pool, and after the last one the windows.
+    fn ask_next(&mut self) -> Next {
+        let at = self.plan.granted.len();
+        let Some(&Planned { charge, pool, .. }) = self.plan.pools.get(at) else {
+            return self.ask_windows();
+        };
+        // The rule may have changed while the request waited for an earlier pool.
+        let Some(pool) = self.current(&charge, pool) else {
+            self.plan.pools.remove(at);
+            return self.ask_next();
+        };
+        self.plan.pools[at].pool = pool;
+        let Request { limiter, now, .. } = self.request;
+        let queue = self.queue_of(charge.rule);
+        if queue.is_some() {
+            self.plan.lease_place = None;
+        } else if self.state.limits.is_some()
+            && self.plan.lease_place.is_none()
+            && self.request.needs_leases_before(&charge, pool)
+        {
+            let until = now.monotonic + self.state.lease_wait(limiter);
+            return Continue(Stage::Reserve { until });
+        }
+        let (wait, time) = match queue {
+            Some(queue) => (Wait::InQueue(queue), queue.wait),
+            None if self.state.wait_limits().lease.is_zero() => (Wait::Never, Duration::ZERO),
+            None => (Wait::ForArbiter, self.state.lease_wait(limiter)),
+        };
+        let (counters, own) = (limiter.counters(), pool.of(charge.key));
+        let Some(claim) = Claim::new(counters, own, pool.cost(&charge), wait, now.wall) else {
+            let state = pool.state(charge.rule, own.read(counters, 0, now.wall), true, now.wall);
+            return self.deny_by_pool(state, DenialReason::Overflow);
+        };
+        self.poll_pool(claim, now.monotonic + time, queue.is_some())
+    }
+
+    /// Returns the pool that the rule of `charge` now has in place of `planned`.
+    fn current(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
+        let gate = self.request.table.gate(charge.rule)?;
+        let mut pools = gate.pools_of(self.request.limiter.counters(), charge.key, self.request.now.wall);
+        pools.find(|pool| pool.shape.is_bucket() == planned.shape.is_bucket())
+    }
+
+    fn poll_reserve(&mut self, until: Duration) -> Next {
+        match self.plan.lease_place.get_or_insert_default().poll(self.request) {
+            Poll::Ready(Some(denial)) => self.queue_or_deny(denial),
+            Poll::Pending if self.request.now.monotonic < until => {
+                (self.state.wakes_replication, self.state.waited.for_lease) = (true, true);
+                Break(Stage::Reserve { until })
+            }
+            _ => self.ask_next(),
+        }
+    }
+
+    /// Polls the `claim` on the next pool. Allocates only if the request must wait.
+    fn poll_pool(&mut self, mut claim: Claim, mut until: Duration, mut is_queued: bool) -> Next {
+        let Request { limiter, now, .. } = self.request;
+        let Planned { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
+        if self.current(&charge, pool).is_some_and(|it| it.id != pool.id) {
+            // The bucket has been rewritten in other units.
+            drop(claim);
+            return self.ask_next();
+        }
+        let progress = loop {
+            let progress = claim.poll(self.request.waker, now.wall);
+            if now.monotonic < until || !matches!(progress, Progress::Waiting(_)) {
+                break progress;
+            }
+            if std::mem::take(&mut is_queued) {
+                claim.unqueue(now.wall);
+                until = now.monotonic + self.state.lease_wait(limiter);
+            } else if let Some(later) = self.state.extend_or_time_out(self.request) {
+                until = later;
+            } else {
+                let is_overdue = self.state.waits_in_full(limiter);
+                claim.decide_unleased(is_overdue, now.wall);
+                if !is_overdue {
+                    self.state.leases = LeaseStatus::Ignored;
+                }
+            }
+        };
+        self.state.wakes_replication |= claim.take_wake();
+        let is_denied = progress == Progress::Denied;
+        let state = pool.state(charge.rule, claim.reading(), is_denied, now.wall);
+        match progress {
+            Progress::Granted => {
+                self.plan.granted.push(state);
+                self.plan.permit.push(claim);
+                self.ask_next()
+            }
+            Progress::Denied => {
+                // Under a rule that refunds most holds, the request waits for those that have taken its tokens.
+                let gate = self.request.table.gate(charge.rule);
+                let awaits_refunds = gate.is_some_and(|gate| gate.response_queue.is_some());
+                let reason = if awaits_refunds && claim.reading().fits_without_holds {
+                    DenialReason::InFlight
+                } else {
+                    pool.reason()
+                };
+                self.deny_by_pool(state, reason)
+            }
+            Progress::Waiting(retry) => {
+                self.state.waited.in_rule_queue |= is_queued;
+                self.state.waited.for_lease |= !is_queued;
+                Break(Stage::Pool(Box::new(PoolWait {
+                    claim,
+                    is_queued,
+                    until,
+                    retry_at: retry.map_or(until, |retry| until.min(now.monotonic + retry)),
+                })))
+            }
+        }
+    }
+
+    fn deny_by_pool(&mut self, state: WindowState, reason: DenialReason) -> Next {
+        let mut windows = self.request.peek_windows();
+        windows.outcome = Outcome::Admitted;
+        let denial = windows.and(Decision::denied_by(state, reason));
+        if state.is_bucket() && reason == DenialReason::InFlight {
+            return self.queue_or_deny(denial);
+        }
+        self.deny(denial)
+    }
+
+    // The windows.
+
+    fn ask_windows(&mut self) -> Next {
+        if self.state.limits.is_none() {
+            self.state
+                .replace_decision(self.request.check_windows(Lead::FREE));
+            return self.finish(AdmissionEnd::Exhausted);
+        }
+        let reserved = self.plan.lease_place.take().and_then(|place| place.waiting);
+        let wait = WindowWait::start(self.state, self.request, reserved.as_ref());
+        Continue(Stage::Windows(wait))
+    }
+
+    fn poll_windows(&mut self, mut wait: WindowWait) -> Next {
+        let Poll::Ready(end) = wait.poll(self.state, self.request) else {
+            return Break(Stage::Windows(wait));
+        };
+        drop(wait);
+        self.queue_or_finish(end)
+    }
+
+    fn queue_or_deny(&mut self, denial: Decision) -> Next {
+        self.state.replace_decision(denial);
+        self.queue_or_finish(AdmissionEnd::Exhausted)
+    }
+
+    /// Queues a request that a window has denied, if that window has room again in time.
+    fn queue_or_finish(&mut self, end: AdmissionEnd) -> Next {
+        let Some((charge, wait)) = self.next_attempt() else {
+            return self.finish(end);
+        };
+        self.state.wakes_replication |= self.plan.permit.release();
+        self.plan.granted.clear();
+        self.plan.lease_place = None;
+        if self.plan.turn.as_ref().is_none_or(|turn| turn.0 != charge.rule) {
+            return self.join_queue(charge);
+        }
+        self.state.waited.in_rule_queue = true;
+        self.plan.attempts = self.plan.attempts.saturating_add(1);
+        let until = self.request.now.monotonic + wait;
+        Continue(Stage::Sleep { until })
+    }
+
+    /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
+    fn next_attempt(&self) -> Option<(Charge, Duration)> {
+        let Request { limiter, now, .. } = self.request;
+        let Request { table, charges, .. } = self.request;
+        let rule = self.state.decision.denier()?.rule;
+        let queue = match self.state.decision.reason {
+            DenialReason::InFlight => self.longest_queue_of(rule)?,
+            _ => self.queue_of(rule)?,
+        };
+        let charge = charges.iter().find(|charge| charge.rule == rule)?;
+        let wait = limiter.fits_at(table, charges, now.wall).map_or(
+            TRANSIENT_RETRY.min(Duration::from_millis(1) * self.plan.attempts.saturating_add(1)),
+            |at| at.since(now.wall).max(Duration::from_millis(1)),
+        );
+        let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
+        let jitter = spread.mul_f64(fraction(now, limiter.counters().lead()));
+        (wait < queue.wait).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait)))
+    }
+
+    fn deny(&mut self, denial: Decision) -> Next {
+        self.state.replace_decision(denial);
+        self.finish(AdmissionEnd::Exhausted)
+    }
+
+    /// Completes the latest decision. `end` applies if it is a denial.
+    fn finish(&mut self, end: AdmissionEnd) -> Next {
+        let Request { limiter, now, .. } = self.request;
+        let Request { table, charges, .. } = self.request;
+        (self.plan.turn, self.plan.lease_place) = (None, None);
+        let decision = &mut self.state.decision;
+        if decision.outcome != Outcome::Admitted {
+            self.state.wakes_replication |= self.plan.permit.release();
+            limiter.count_denial(table, charges, decision, now.wall);
+            limiter.extend_retry(table, charges, decision, now.wall);
+            decision.order_by(charges);
+            return Break(Stage::Done(end));
+        }
+        self.plan.permit.commit();
+        decision.windows.extend(self.plan.granted.drain(..));
+        decision.order_by(charges);
+        let is_first = |state: &WindowState| charges.iter().any(|charge| state.is_first_use(charge));
+        decision.created |= decision.windows.iter().any(is_first);
+        Break(Stage::Done(self.state.admitted_end()))
+    }
+}
+
+/// Returns a number in `0..1` that differs between nodes and attempts.
+fn fraction(now: Now, lead: Lead) -> f64 {
+    let seed = [now.wall.0, lead.to_bits()].map(u64::to_le_bytes);
+    let hash = siphasher::sip::SipHasher13::new().hash(seed.as_flattened());
+    f64::from(hash as u32) / f64::from(u32::MAX)
+}

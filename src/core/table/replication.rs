@@ -1,0 +1,200 @@
+//! The operations that replication performs on rows. It calls from one thread at a time, and blocks no request thread.
+
+use std::sync::Arc;
+
+use super::counter_table::{ATTEMPTS_MAX, CounterTable};
+use super::rows::{Reading, Refusal};
+use super::storage::group::{Claim, Group};
+use super::view::{RowRef, RowView, TableFull};
+use crate::lease::window::size::Lease;
+use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
+
+impl CounterTable {
+    /// The next row whose own count changed since it was last taken; each changed row is handed out once.
+    pub(crate) fn take_changed(&self) -> Option<RowRef> {
+        self.rows.take_changed()
+    }
+
+    /// Hands out every live row with unpublished hits once more through [`CounterTable::take_changed`]: after
+    /// the mode changed.
+    pub(crate) fn mark_all_changed(&self) {
+        self.rows.mark_all_changed();
+    }
+
+    /// A snapshot of `row`, or `None` once it is gone.
+    pub(crate) fn view(&self, row: RowRef) -> Option<RowView> {
+        let Reading { group, key, counts } = self.rows.read(row)?;
+        let (rule, window) = (group.rule, group.window);
+        let policy = self.policies.of(rule, window);
+        let bounded = policy.is_some_and(|policy| policy.mode == SyncMode::Bounded);
+        let key = RowKey { rule, window, key };
+        Some(RowView {
+            key,
+            until: group.until(),
+            own: counts.own,
+            peers: u64::try_from(counts.peers).unwrap_or(0),
+            outstanding: u64::try_from(-counts.peers).unwrap_or(0),
+            published: counts.published,
+            limit: policy.map(|policy| self.stated_limit(&key).unwrap_or(policy.limit)),
+            mode: policy.map(|policy| policy.mode),
+            replicated: policy.is_none_or(|policy| policy.mode != SyncMode::Local)
+                || self.audits_local()
+                || self.is_reported(group.rule),
+            bounded,
+            allowance: if bounded { counts.allowance } else { 0 },
+        })
+    }
+
+    /// The window of `row`: cheaper than [`CounterTable::view`].
+    pub(crate) fn window_of(&self, row: RowRef) -> Option<Window> {
+        self.rows.group_of(row).map(|group| group.window)
+    }
+
+    /// The live row of `key`.
+    pub(crate) fn find(&self, key: &RowKey) -> Option<RowRef> {
+        let group = self.find_group(key.rule, key.window)?;
+        self.rows.find(group.fingerprint(key.key))
+    }
+
+    /// Begins to fetch what a look for the rows of `keys` reads first, so that whoever looks for all of them
+    /// waits for memory once and not once a row.
+    pub(crate) fn prefetch_rows<'a>(&self, keys: impl Iterator<Item = &'a RowKey>) {
+        let mut last: Option<(RuleId, Window, Option<Arc<Group>>)> = None;
+        for key in keys {
+            let known = last
+                .take()
+                .filter(|(rule, window, _)| *rule == key.rule && *window == key.window);
+            let (.., group) = last.insert(
+                known.unwrap_or_else(|| (key.rule, key.window, self.find_group(key.rule, key.window))),
+            );
+            if let Some(group) = group {
+                self.prefetch(group.fingerprint(key.key));
+            }
+        }
+    }
+
+    /// Returns the live row of `key`, creating it if necessary. In a full table that evicts another row.
+    ///
+    /// # Errors
+    /// [`TableFull`] when there is no room; nothing changed.
+    pub(crate) fn find_or_insert(&self, key: &RowKey, now: UnixMillis) -> Result<RowRef, TableFull> {
+        for _ in 0..ATTEMPTS_MAX {
+            let group = self
+                .group(key.rule, key.window, Claim::Peer, now)
+                .ok_or(TableFull)?;
+            let fingerprint = group.fingerprint(key.key);
+            match self.locate_or_insert(&group, fingerprint, now) {
+                Ok(located) => {
+                    // Evicted and let again in between: look once more.
+                    if let Some(row) = self.rows.reference_at(located.slot, fingerprint) {
+                        return Ok(row);
+                    }
+                }
+                Err(Refusal::GroupClosed) => {}
+                Err(Refusal::Full) => return Err(TableFull),
+            }
+        }
+        Err(TableFull)
+    }
+
+    /// Stores the sum of the peers' rows, which decisions add to the own count. Never lowers it.
+    pub(crate) fn store_peers(&self, row: RowRef, sum: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.raise_peers(row.epoch, sum);
+        }
+    }
+
+    /// Adds `hits` to the sum of the peers' rows, on top of the count that `row` inherited.
+    pub(crate) fn add_peers(&self, row: RowRef, hits: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.add_peers(row.epoch, hits);
+        }
+    }
+
+    /// Records that peers have been told of `own` hits. Never lowers it.
+    pub(crate) fn store_published(&self, row: RowRef, own: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.raise_published(row.epoch, own);
+        }
+    }
+
+    /// Lets `row` count at least `own` hits of this node: what it counted in a former life, and told nobody.
+    pub(crate) fn restore_own(&self, row: RowRef, own: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.raise_own(row.epoch, own);
+            self.mark_changed(row.slot);
+        }
+    }
+
+    /// Returns the explicit lease of `row`.
+    pub(crate) fn lease(&self, row: RowRef) -> Option<Lease> {
+        let slot = self.rows.slot_of(row)?;
+        slot.counts(slot.state()).lease()
+    }
+
+    /// Replaces the lease of `row`, which must not be bounded.
+    pub(crate) fn set_lease(&self, row: RowRef, lease: Lease) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.set_lease(row.epoch, lease);
+        }
+    }
+
+    /// Gives up the unused part of every explicit lease.
+    pub(crate) fn revoke_leases(&self) {
+        self.rows
+            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
+    }
+
+    /// Frees the row: its window has ended, with grace. A row that a decision is just counting in stays. In
+    /// bounded mode, no row of a window that ended by then is given rights any more.
+    pub(crate) fn forget(&self, row: RowRef) {
+        self.rows.forget(row);
+    }
+
+    /// Keeps rows of the windows that ended within `ends`, and of no others that are over: the wall clock passed over
+    /// them, and may be set back.
+    pub(crate) fn keep_ended(&self, ends: Option<Window>) {
+        self.rows.keep_ended(ends);
+    }
+
+    /// Whether the rows of a window that ended at `end` are kept: see [`CounterTable::keep_ended`].
+    pub(crate) fn keeps_ended(&self, end: UnixMillis) -> bool {
+        self.rows.keeps_ended(end)
+    }
+
+    /// Frees the row of a window that has not begun: it was counted while the wall clock was ahead. One that may have
+    /// rights stays, since its window would have none when it comes. Returns whether it is gone.
+    pub(crate) fn forget_early(&self, row: RowRef) -> bool {
+        let may_go = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
+        if may_go {
+            self.rows.forget(row);
+        }
+        may_go
+    }
+
+    /// Forgets rows among the next `slots_max` slots whose windows ended by `ended_before`. Returns
+    /// how many. For a caller that comes back regularly; each call goes on where the last one stopped.
+    pub(crate) fn sweep_ended(&self, ended_before: UnixMillis, slots_max: u32) -> u32 {
+        self.rows.sweep_ended(ended_before, slots_max)
+    }
+
+    /// Shows every live row to `visit`, in no particular order. Rows made meanwhile may be missing.
+    pub(crate) fn for_each_live(&self, visit: impl FnMut(RowRef, RowView)) {
+        let _ = self.for_live_in(0, u32::MAX, visit);
+    }
+
+    /// Shows the live rows in `slots` slots from `from` on, and returns where to go on; `None` at the end of the
+    /// table.
+    pub(crate) fn for_live_in(
+        &self,
+        from: u32,
+        slots: u32,
+        mut visit: impl FnMut(RowRef, RowView),
+    ) -> Option<u32> {
+        self.rows.for_live_in(from, slots, |row| {
+            if let Some(view) = self.view(row) {
+                visit(row, view);
+            }
+        })
+    }
+}

@@ -1,0 +1,86 @@
+//! The windows that registers are written to, and the bits of a bucket's level.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use weir_rules::{UnixMillis, Window};
+
+/// Lengths grow by a factor of four, from 64 seconds to 48 days.
+const CLASSES: usize = 9;
+const SHORTEST_MILLIS: u64 = 64_000;
+
+/// A row of a level is `version:16 | time:24`. A version above zero begins an epoch, and states when: in 2⁻¹⁵ of the class's
+/// length. The upper half is for epochs that follow each other more quickly.
+pub(crate) const TIME_BITS: u32 = 24;
+pub(crate) const TIME_MAX: u64 = (1 << TIME_BITS) - 1;
+pub(crate) const VERSION_MAX: u64 = 0xffff;
+pub(crate) const EPOCH_BITS: u32 = 15;
+
+/// A bucket fills in an eighth to a half of its window, so an empty one ranks like 8 to 32 hits.
+const LEVEL_RANKS: u64 = 64;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Class(usize);
+
+impl Class {
+    pub(crate) fn covering(span: Duration) -> Self {
+        let mut classes = (0..CLASSES).map(Self);
+        let fits = |class: &Self| u128::from(class.millis()) >= span.as_millis();
+        classes.find(fits).unwrap_or(Self(CLASSES - 1))
+    }
+
+    pub(crate) fn millis(self) -> u64 {
+        SHORTEST_MILLIS << (2 * self.0)
+    }
+
+    /// Returns the window to write to at `now`, and the one before it.
+    pub(crate) fn windows(self, now: UnixMillis) -> [Window; 2] {
+        let start = now.0 - now.0 % self.millis();
+        [start, start.saturating_sub(self.millis())].map(|start| Window {
+            start: UnixMillis(start),
+            end: UnixMillis(start.saturating_add(2 * self.millis())),
+        })
+    }
+}
+
+/// The time until which each class may hold registers of one kind. Readers search all of those, so a ban outlives a change of
+/// its duration, and a level a change of the burst.
+#[derive(Default)]
+pub(crate) struct Classes([AtomicU64; CLASSES]);
+
+impl Classes {
+    /// Records that `window` has registers.
+    pub(crate) fn note(&self, window: Window) {
+        let class = Class::covering(window.end.since(window.start) / 2);
+        self.0[class.0].fetch_max(window.end.0, Relaxed);
+    }
+
+    pub(crate) fn is_in_use(&self, now: UnixMillis) -> bool {
+        self.in_use(now).next().is_some()
+    }
+
+    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = Class> {
+        let in_use = (0..CLASSES).filter(move |class| self.0[*class].load(Relaxed) > now.0);
+        in_use.map(Class)
+    }
+
+    pub(crate) fn windows(&self, now: UnixMillis) -> impl Iterator<Item = Window> {
+        // The clock of the node that wrote a ban may be ahead.
+        self.in_use(now).flat_map(move |class| {
+            let [next, _] = class.windows(UnixMillis(now.0.saturating_add(class.millis())));
+            class.windows(now).into_iter().chain([next])
+        })
+    }
+}
+
+/// Returns the rank of a level for eviction, comparable to a small count: the emptier the bucket, the higher.
+pub(crate) fn level_worth(window: Window, value: u64, now: UnixMillis) -> u64 {
+    let refill = level_time(window, value).0.saturating_sub(now.0);
+    (LEVEL_RANKS * refill).div_ceil(window.end.0 - window.start.0)
+}
+
+pub(crate) fn level_time(window: Window, value: u64) -> UnixMillis {
+    // At most 24 and 35 bits.
+    UnixMillis(window.start.0 + (((value & TIME_MAX) * (window.end.0 - window.start.0)) >> TIME_BITS))
+}
