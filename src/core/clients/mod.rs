@@ -37,6 +37,5 @@ pub use self::rule_settings::{family_id, tier_id};
 pub(crate) use self::store::ClientStore;
 pub use self::store::OVERRIDES_MAX;
 pub use self::sync::{ClientSync, Endpoint, SurveyMessage, SyncContext};
-pub(crate) use self::table::Stream;
 pub use self::usage_recording::Terms;
 pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};

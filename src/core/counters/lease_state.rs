@@ -1,7 +1,6 @@
 //! The lease state that request threads share with the gossip thread, which alone writes it.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use super::Counters;
@@ -10,19 +9,6 @@ use crate::lease::window::size;
 use crate::lease::window::size::Lease;
 use crate::table::{RowRef, RowView};
 use weir_rules::{SyncMode, UnixMillis};
-
-/// The lease parameters that apply to all rows.
-#[derive(Default)]
-pub(super) struct LeaseTerms {
-    /// As [`Lead::to_bits`] writes it.
-    lead: AtomicU64,
-    /// Of the slowest peer.
-    round_trip_micros: AtomicU64,
-    /// Leased hits in the first half of a limit are replicated with the next tick.
-    batches_first_half: AtomicBool,
-    /// When a wait for a lease last ran out, in Unix milliseconds.
-    timed_out_at: AtomicU64,
-}
 
 /// A row in gossip mode at one moment.
 pub(crate) struct LeasedRow {

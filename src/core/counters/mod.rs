@@ -10,8 +10,8 @@ mod released;
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use self::lease_state::LeaseTerms;
 use crate::clients::ClientStore;
 use crate::decide::WaitingRoom;
 use crate::lease::peers::heartbeat::Pulse;
@@ -28,6 +28,19 @@ pub struct Counters {
     waiting: Arc<WaitingRoom>,
     lease_terms: LeaseTerms,
     pulse: Pulse,
+}
+
+/// The lease parameters that apply to all rows.
+#[derive(Default)]
+struct LeaseTerms {
+    /// As [`Lead::to_bits`] writes it.
+    lead: AtomicU64,
+    /// Of the slowest peer.
+    round_trip_micros: AtomicU64,
+    /// Leased hits in the first half of a limit are replicated with the next tick.
+    batches_first_half: AtomicBool,
+    /// When a wait for a lease last ran out, in Unix milliseconds.
+    timed_out_at: AtomicU64,
 }
 
 impl Counters {

@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::record::{Profile, RETENTION, TierHistory};
-use super::table::{LOCAL, Table};
+use super::table::{LOCAL, Stream, Table};
 use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, write};
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
