@@ -277,13 +277,15 @@ pub mod limit {
     pub use weir_config::WithoutShare;
     pub use weir_core::bounded::{NoShares, Shares};
     pub use weir_core::clients::{DeniedKey, DeniedKeys, KeyNames};
+    pub use weir_core::counters::Counters;
     pub use weir_core::decide::{
         Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason, Due,
         HeaderNames, KeyLoad, KeyUsage, Limiter, Networks, Outcome, Reservation, ResetError, Rules,
         WaitLimits, Waiting, WaitingRoom, WaitingStats, WindowState, Woken,
     };
-    pub use weir_core::lease::{Lead, Permit, Pulse};
-    pub use weir_core::table::{CounterStats, Counters, Policy, RowRef, RowView, Short, TableFull};
+    pub use weir_core::gossip::Pulse;
+    pub use weir_core::lease::{Lead, Permit};
+    pub use weir_core::table::{CounterStats, Policy, RowRef, RowView, Short, TableFull};
     pub use weir_core::{
         Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings, HeaderStyle,
         Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, Missing, Now, Overflow,

@@ -1,5 +1,8 @@
 //! Sends single HTTP/1.1 requests and reads whole responses.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Empty};
@@ -7,8 +10,6 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{AUTHORIZATION, HOST, HeaderMap};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use std::net::SocketAddr;
-use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// The request header that names the client: what the clusters of the scenarios count by.

@@ -11,10 +11,10 @@ use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::host::clock::Window;
+use crate::host::clock::{self, Window};
 use crate::host::network::Host;
+use crate::host::ports;
 use crate::host::process::Process;
-use crate::host::{clock, ports};
 use crate::http_client::{ADMIN_TOKEN, fetch};
 use crate::{DEADLINE, admin, binary, wait_until};
 

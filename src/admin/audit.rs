@@ -1,11 +1,12 @@
 //! Converts the audit of completed windows to JSON views and metrics, labeled with rule names.
 
-use super::metrics::{AuditedExcess, AuditedWindow};
-use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 use weir_core::RuleId;
 use weir_core::decide::Limiter;
 use weir_core::gossip::{AuditReading, Excess, ExcessTotal, WindowAudit};
 use weir_node::periods_by_id;
+
+use super::metrics::{AuditedExcess, AuditedWindow};
+use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 
 /// `reading` with the names that the node knows.
 pub(super) fn view(reading: &AuditReading, limiter: &Limiter) -> AuditView {

@@ -1,15 +1,10 @@
 //! The traits through which the admin API reads and changes the node, with their arguments and errors.
 
-use crate::metrics::{Metrics, Scrape};
-use crate::status;
-use crate::views::{
-    ForgetView, ModeView, NodeTraffic, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView,
-    UnbanView,
-};
-use async_trait::async_trait;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
+
+use async_trait::async_trait;
 use weir_core::clients::{Answer, Question};
 use weir_core::decide::Limiter;
 use weir_core::gossip::AuditReading;
@@ -17,6 +12,13 @@ use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{KeyHash, Period, Rule, SyncMode, UnixMillis, Window, WindowLimit};
+
+use crate::metrics::{Metrics, Scrape};
+use crate::status;
+use crate::views::{
+    ForgetView, ModeView, NodeTraffic, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView,
+    UnbanView,
+};
 
 /// What the admin API shows and steers: this node, as the composition root presents it.
 #[async_trait]

@@ -1,19 +1,21 @@
 //! The admin listener: accepts HTTP/1.1 connections, bounds their number and lifetime, and drains them at shutdown.
 
-use crate::api::router::TIMEOUT;
-use crate::node::Node;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
+
+use crate::api::router::TIMEOUT;
+use crate::node::Node;
 
 /// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.
 pub const CONNECTIONS_MAX: usize = 64;

@@ -7,15 +7,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use weir_core::{SyncMode, UnixMillis};
+use weir_node::peers::{self, Incarnation};
+use weir_node::{AuditedLimit, ClusterState};
+use weir_telemetry::problem::{Finding, Problem};
+
 use super::metrics::Metrics;
 use super::troubles::Trouble;
 use super::views::{
     FindingView, NodeState, NodeStatusView, NodeView, PeersView, RuleView, StatusView, Urgency,
 };
-use weir_core::{SyncMode, UnixMillis};
-use weir_node::peers::Incarnation;
-use weir_node::{AuditedLimit, ClusterState, peers};
-use weir_telemetry::problem::{Finding, Problem};
 
 pub use weir_telemetry::problem::{lasting, listed};
 

@@ -8,10 +8,10 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName};
 use thiserror::Error;
+use weir_rules::{FormText, without_parameter};
 
 use super::credential::{CREDENTIAL_BYTES_MAX, CredentialHash};
 use crate::jwt::location::TokenPlace;
-use weir_rules::{FormText, without_parameter};
 
 /// Some clients leave out the padding.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(

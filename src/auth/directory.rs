@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use smallvec::SmallVec;
+use weir_rules::UnixMillis;
 
 use super::credential::{CredentialKind, KeyExpiries};
 use super::{Consumer, CredentialHash, Rejection, TokenRejection};
@@ -18,7 +19,6 @@ use crate::jwt::issuers::Issuers;
 use crate::jwt::jwks::PublishedKeys;
 use crate::jwt::token::TokenTerms;
 use crate::rejection::Unproven;
-use weir_rules::UnixMillis;
 
 const CONSUMER_ID: HeaderName = HeaderName::from_static("x-consumer-id");
 const CONSUMER_CUSTOM_ID: HeaderName = HeaderName::from_static("x-consumer-custom-id");

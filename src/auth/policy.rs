@@ -1,8 +1,9 @@
 //! The authentication settings of a route.
 
+use weir_rules::Who;
+
 use crate::credential_source::Source;
 use crate::jwt::token::TokenTerms;
-use weir_rules::Who;
 
 /// How requests prove whom they are from.
 #[derive(Clone, Debug, PartialEq, Eq)]

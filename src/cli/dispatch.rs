@@ -4,14 +4,15 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-#[cfg(feature = "experiments")]
-use weir_experiments::{compare, demo, echo, reference_gateway, sim};
 
 use crate::args::{Cli, Command};
 use crate::commands::{
     self, check, completions, convert, keygen, limits, man, mode, ratelimit, roster, schema, status, usage,
 };
 use crate::{environment, log, ratelimit_detection};
+
+#[cfg(feature = "experiments")]
+use weir_experiments::{compare, demo, echo, reference_gateway, sim};
 
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
 #[must_use]

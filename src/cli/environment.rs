@@ -1,6 +1,7 @@
 //! Reads the environment of this process: variables, secret files and facts about the host.
 
 use std::path::Path;
+
 use weir_config::{SecretSources, Surroundings};
 
 pub(crate) fn surroundings() -> Surroundings {

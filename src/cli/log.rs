@@ -3,13 +3,14 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 
-use crate::log;
 use anyhow::Context as _;
 use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
 use tracing_subscriber::reload;
 use weir_config::LogConfig;
 use weir_core::text::{plain, plain_json, plain_lines};
 use weir_telemetry::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
+
+use crate::log;
 
 /// Builds the log filter from comma-separated directives, treating `trace` as `debug`.
 ///

@@ -3,8 +3,9 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use crate::output::{clear, print, print_json};
 use comfy_table::{ContentArrangement, Table, presets};
+
+use crate::output::{clear, print, print_json};
 
 /// How often a watched screen is drawn.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);

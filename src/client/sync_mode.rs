@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use http::Method;
-
-use crate::admin::AdminClient;
 use weir_admin::views::{ModeView, NodeState, NodeView, PeersView};
 use weir_core::SyncMode;
+
+use crate::admin::AdminClient;
 
 /// How long the switch may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,8 +79,9 @@ fn live_nodes(peers: &PeersView) -> impl Iterator<Item = &NodeView> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_admin::views::SelfView;
+
+    use super::*;
 
     fn node(id: &str, state: NodeState, mode: Option<SyncMode>) -> NodeView {
         NodeView {

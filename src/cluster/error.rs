@@ -1,13 +1,15 @@
 //! The errors of starting the gossip thread, and of commands to it.
 
-use crate::crypto::keyring::KeyringError;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+
 use thiserror::Error;
 use weir_core::bounded::ForgetError;
 use weir_core::membership::ChangeError;
+
+use crate::crypto::keyring::KeyringError;
 
 /// Smallest `sync.datagram_bytes`: below it, chitchat's largest message needs more than 255 fragments.
 pub const DATAGRAM_BYTES_MIN: usize = 512;

@@ -1,5 +1,14 @@
 //! Loads the gossip keys, binds the socket and starts the gossip thread.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use weir_config::{ClusterConfig, Config};
+use weir_core::decide::Limiter;
+use weir_core::replica::ReplicaId;
+use weir_telemetry::log::{info, warn};
+
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::DynamicSeeds;
 use crate::error::{ClusterError, DATAGRAM_BYTES_MIN};
@@ -7,13 +16,6 @@ use crate::handle::ClusterHandle;
 use crate::thread::{GossipThread, Signals};
 use crate::transport::socket::BoundSocket;
 use crate::{crypto, snapshot};
-use arc_swap::ArcSwap;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use weir_config::{ClusterConfig, Config};
-use weir_core::decide::Limiter;
-use weir_core::replica::ReplicaId;
-use weir_telemetry::log::{info, warn};
 
 /// The cluster shell of one node.
 pub struct Cluster;

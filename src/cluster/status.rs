@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::discovery::status::DiscoveryStatus;
-use crate::transport::stats::TransportStats;
 use weir_core::bounded::{EscrowReading, TransferStats};
 use weir_core::gossip::{AuditReading, PeerStatus, ReplicationStats};
+
+use crate::discovery::status::DiscoveryStatus;
+use crate::transport::stats::TransportStats;
 
 /// A snapshot of the gossip thread, at most a moment old.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -13,16 +13,16 @@ use std::time::{Duration, Instant};
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-
-use super::*;
-use crate::crypto::keyring::GossipKey;
-use crate::crypto::seal::Envelope;
 use weir_config::Config;
 use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::table::CapacityLoss;
 use weir_core::{Hits, KeyHash, SyncMode};
 use weir_telemetry::clock::wall_clock;
+
+use super::*;
+use crate::crypto::keyring::GossipKey;
+use crate::crypto::seal::Envelope;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

@@ -7,6 +7,20 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
+use rand::{RngCore, SeedableRng};
+use tokio::sync::{mpsc, watch};
+use weir_config::Config;
+use weir_core::bounded::RosterConfig;
+use weir_core::decide::Limiter;
+use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
+use weir_core::gossip::{Replication, ReplicationConfig};
+use weir_core::lease::LeaseHealth;
+use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
+use weir_core::replica::ReplicaId;
+use weir_telemetry::clock::wall_clock;
+use weir_telemetry::log::{error, info};
+
 use super::clock::Clock;
 use super::handle::{ClusterHandle, GossipEnd};
 use super::history::History;
@@ -29,19 +43,6 @@ use crate::membership::task::{
 };
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
-use arc_swap::ArcSwap;
-use rand::{RngCore, SeedableRng};
-use tokio::sync::{mpsc, watch};
-use weir_config::Config;
-use weir_core::bounded::RosterConfig;
-use weir_core::decide::Limiter;
-use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
-use weir_core::gossip::{Replication, ReplicationConfig};
-use weir_core::lease::LeaseHealth;
-use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
-use weir_core::replica::ReplicaId;
-use weir_telemetry::clock::wall_clock;
-use weir_telemetry::log::{error, info};
 
 /// Commands that wait for the gossip thread; people and scrapers send them.
 const COMMANDS_MAX: usize = 64;

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_cluster as current;
+use weir_core::UnixMillis;
+use weir_core::decide::Limiter;
+
 use crate::cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading};
 use crate::cluster::{ClusterError, ClusterHandle, DynamicSeeds, Signals};
 use crate::config::Config;
 use crate::replica::{NodeId, ReplicaId};
-use weir_cluster as current;
-use weir_core::UnixMillis;
-use weir_core::decide::Limiter;
 
 /// Starts the gossip thread of a node.
 pub struct Cluster;

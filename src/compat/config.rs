@@ -3,6 +3,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use serde_json::Value;
+use weir_config as current;
+use weir_core::replica::NodeId;
+use weir_core::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
+
 use super::Convert;
 use crate::config::{
     AccessLogConfig, AdminConfig, BoundedConfig, ClusterConfig, ConfigError, ConfigErrors, DnsConfig,
@@ -10,10 +15,6 @@ use crate::config::{
     RouteConfig, RoutingConfig, SnapshotConfig, Surroundings, SyncConfig, TracingConfig, UpstreamConfig,
 };
 use crate::consumers::Consumer;
-use serde_json::Value;
-use weir_config as current;
-use weir_core::replica::NodeId;
-use weir_core::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
 
 released_struct! {
     /// A validated configuration with the settings of Weir 0.3.0.

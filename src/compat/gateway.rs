@@ -8,10 +8,11 @@ use weir_gateway as current;
 use super::Convert as _;
 use crate::config::{Config, ConfigErrors, Settings};
 use crate::gateway::{Addresses, Ending, Hangups, Look, Placement};
-#[cfg(feature = "kubernetes")]
-use crate::gateway::{ManifestReport, Manifests};
 use crate::proxy::FileFinding;
 use crate::ratelimit::standalone::Standalone;
+
+#[cfg(feature = "kubernetes")]
+use crate::gateway::{ManifestReport, Manifests};
 
 /// Reads the configuration for a reload. It may block.
 pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use serde_json::{Map, Value};
-use weir_kubernetes::{
-    self as current, ControllerOptions, ManifestReport, Name, NginxConfigMap, ReservedNames,
-};
+use weir_kubernetes as current;
+use weir_kubernetes::{ControllerOptions, ManifestReport, Name, NginxConfigMap, ReservedNames};
 
 use super::Convert;
 

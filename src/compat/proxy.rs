@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::Convert as _;
-use crate::config::Config;
-use crate::proxy::{AccessLog, FileFinding, OnDue, ProxyMetrics, ReloadError, ServiceAddresses};
 use tokio::sync::watch;
 use weir_core::IdentityHasher;
 use weir_core::decide::Limiter;
 use weir_proxy as current;
+
+use super::Convert as _;
+use crate::config::Config;
+use crate::proxy::{AccessLog, FileFinding, OnDue, ProxyMetrics, ReloadError, ServiceAddresses};
 
 #[cfg(feature = "otlp")]
 type TracerError = opentelemetry_otlp::ExporterBuildError;

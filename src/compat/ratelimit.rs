@@ -4,12 +4,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::admission::OnDue;
-use crate::config::Config;
-use crate::ratelimit::{IsReady, NoClient, RatelimitMetrics};
 use weir_core::decide::Limiter;
 use weir_core::{KeyHash, Rule, UnixMillis};
 use weir_ratelimit_service as current;
+
+use crate::admission::OnDue;
+use crate::config::Config;
+use crate::ratelimit::{IsReady, NoClient, RatelimitMetrics};
 
 /// The running rate limit service.
 pub struct RatelimitService(current::RatelimitService);

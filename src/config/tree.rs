@@ -1,9 +1,10 @@
 //! A YAML tree of unvalidated strings, each with its source position.
 
-use crate::diagnostics::error::{At, ConfigError, Origin};
-use crate::diagnostics::key_path::KeyPath;
 use std::fmt;
 use std::sync::Arc;
+
+use crate::diagnostics::error::{At, ConfigError, Origin};
+use crate::diagnostics::key_path::KeyPath;
 
 /// One value and where it was written.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,7 +1,8 @@
 //! What a node says of its counts to an operator: plain numbers, for shells that do not know each other.
 
-use crate::replica::ReplicaId;
 use weir_rules::UnixMillis;
+
+use crate::replica::ReplicaId;
 
 /// What one replica did with a row.
 #[derive(Clone, Debug, PartialEq, Eq)]

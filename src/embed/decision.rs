@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use weir_core::decide;
-use weir_core::decide::{Charge, DenialReason, Outcome, WindowState};
+use weir_core::decide::{self, Charge, DenialReason, Outcome, WindowState};
 
 /// The result of [`RateLimiter::check`](crate::RateLimiter::check).
 ///

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::Error;
-use crate::rule::RuleSet;
 use smallvec::SmallVec;
 use tokio::task::JoinSet;
 use weir_cluster::{ClusterError, ClusterHandle, LeaveOutcome};
@@ -14,6 +12,9 @@ use weir_core::{Hits, Rule, SyncMode, UnixMillis};
 use weir_node::admission::Slots;
 use weir_node::{Announcement, Decider, DecisionCounts, Pending, RuleCounters, Sources, Startup, WaitBudget};
 use weir_telemetry::clock::wall_clock;
+
+use crate::Error;
+use crate::rule::RuleSet;
 
 /// Threads beyond this number share the cache lines of their decision counts.
 const COUNT_SHARDS: usize = 16;

@@ -2,12 +2,13 @@
 
 use std::fmt;
 
-use crate::node::{Hold, Verdict};
-use crate::rule::Tier;
-use crate::{Decision, Error, RateLimiter};
 use weir_core::Hits;
 use weir_core::decide::{Charge, WindowState};
 use weir_telemetry::clock::wall_clock;
+
+use crate::node::{Hold, Verdict};
+use crate::rule::Tier;
+use crate::{Decision, Error, RateLimiter};
 
 /// A request that has not been decided yet. Created by [`RateLimiter::request`].
 ///

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::Error;
 use weir_config::Config;
 use weir_core::decide::Rules;
 use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, Statuses};
+
+use crate::Error;
 
 /// The configured rules by name, with the reason for those that only the gateway can enforce.
 pub(crate) struct RuleSet(HashMap<String, Result<Arc<KeyedRule>, String>>);

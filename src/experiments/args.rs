@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Args;
-
 use weir_core::{SyncMode, WindowLimit};
 use weir_sim::Pattern;
 

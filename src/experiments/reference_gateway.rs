@@ -18,11 +18,11 @@ use redis::Script;
 use redis::aio::MultiplexedConnection;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
+use weir_core::{UnixMillis, WindowLimit};
+use weir_telemetry::clock::wall_clock;
 
 use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
-use weir_core::{UnixMillis, WindowLimit};
-use weir_telemetry::clock::wall_clock;
 
 /// Counts and sets the time to live in one atomic step and one round trip.
 const COUNT: &str = "local hits = redis.call('INCR', KEYS[1])

@@ -4,10 +4,10 @@ use std::io::{self, Write as _};
 use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets};
-
-use super::args::SimArgs;
 use weir_core::{SyncMode, WindowLimit};
 use weir_sim::{Plan, PlanOutcome, PlanReport};
+
+use super::args::SimArgs;
 
 /// The default of `--delay`.
 const DEFAULT_DELAY: Duration = Duration::from_millis(1);

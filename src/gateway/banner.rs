@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 
-use crate::config::addresses::Addresses;
 use weir_config::Config;
 use weir_core::CountBy;
+
+use crate::config::addresses::Addresses;
 
 /// Returns the line that lists the addresses of a node. People read it, and so do programs that start a node.
 pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {

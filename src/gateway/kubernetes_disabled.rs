@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use tokio::sync::watch;
-
-use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_config::Config;
 use weir_core::decide::Limiter;
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::problem::Problem;
+
+use crate::config::source::Load;
 
 pub(super) enum ClusterObjects {}
 

@@ -1,20 +1,13 @@
 //! Starts the parts of a [`Gateway`], runs them until a signal arrives, and stops them in order.
 
-use crate::admin::node::Observed;
-use crate::admin::snapshots::Snapshots;
-use crate::config::addresses::{Addresses, Shown};
-use crate::config::reload_stats::ReloadCounts;
-use crate::config::source::Source;
-use crate::kubernetes::Followed;
-use crate::signals::{Hangups, StopSignal, StopSignals};
-use crate::{admin, banner, problems, signing_keys};
-use anyhow::Context as _;
-use arc_swap::ArcSwap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use anyhow::Context as _;
+use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_admin::{Admin, AdminListener};
@@ -29,6 +22,15 @@ use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
 use weir_ratelimit_service::RatelimitService;
 use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::clock::since_epoch;
+
+use crate::admin::node::Observed;
+use crate::admin::snapshots::Snapshots;
+use crate::config::addresses::{Addresses, Shown};
+use crate::config::reload_stats::ReloadCounts;
+use crate::config::source::Source;
+use crate::kubernetes::Followed;
+use crate::signals::{Hangups, StopSignal, StopSignals};
+use crate::{admin, banner, problems, signing_keys};
 
 /// How long the admin API may finish its answers once everything else has stopped.
 const ADMIN_DRAIN: Duration = Duration::from_millis(500);

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::config::reload_stats::ReloadCounts;
-use crate::kubernetes::SeenObjects;
 use weir_config::Config;
 use weir_node::Sources;
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit_service::RatelimitMetrics;
 use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::problem::{Problem, listed};
+
+use crate::config::reload_stats::ReloadCounts;
+use crate::kubernetes::SeenObjects;
 
 /// Returns the problems that follow from `config` alone.
 pub(super) fn of_config(config: &Config) -> Arc<Vec<Problem>> {

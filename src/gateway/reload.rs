@@ -14,15 +14,15 @@ use arc_swap::ArcSwap;
 use thiserror::Error;
 use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
+use weir_config::ConfigErrors;
+use weir_proxy::{Preparation, ReloadError, Successor};
+use weir_ratelimit_service::RatelimitService;
 
 use crate::config::addresses::{Addresses, Shown};
 use crate::config::file_watch::{FollowedFiles, Look};
 use crate::config::source::{Load, Source};
 use crate::kubernetes::{ClusterObjects, Followed};
 use crate::lifecycle::Gateway;
-use weir_config::ConfigErrors;
-use weir_proxy::{Preparation, ReloadError, Successor};
-use weir_ratelimit_service::RatelimitService;
 
 /// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
 /// and the limiter keeps those rules for it while it waits.

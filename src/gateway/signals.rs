@@ -1,7 +1,8 @@
 //! The Unix signals that stop a node, reload it or reopen its access log.
 
-use anyhow::Context as _;
 use std::io;
+
+use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// A signal that stops a node.

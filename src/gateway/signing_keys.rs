@@ -3,7 +3,8 @@
 //! A node waits only before it is first ready, and only while a peer serves with those keys. An issuer's outage therefore
 //! stops a rollout, but never leaves the cluster without a ready node.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use weir_auth::PublishedKeys;
 use weir_cluster::ClusterHandle;

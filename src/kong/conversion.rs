@@ -5,8 +5,7 @@ use weir_config::document::Item;
 use weir_config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
 
 use crate::converter::Converter;
-use crate::input;
-use crate::input::{Notes, Source, Substitutions, Variables};
+use crate::input::{self, Notes, Source, Substitutions, Variables};
 use crate::model::Model;
 use crate::plugins::Policies;
 use crate::summary::{Outline, Summary};

@@ -82,8 +82,9 @@ impl fmt::Display for Summary {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_config::Origin;
+
+    use super::*;
 
     #[test]
     fn each_route_is_counted_once_by_what_is_said_of_it() {

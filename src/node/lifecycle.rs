@@ -3,9 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::decision::announce::{Announced, OnDue};
-use crate::memory::usage::default_budget_bytes;
-use crate::monitor::{Monitor, Sources};
 use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 use weir_cluster::{Cluster, ClusterError, ClusterHandle, DynamicSeeds, LeaveOutcome, Member, Signals};
@@ -16,6 +13,10 @@ use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::clock::{since_epoch, wall_clock};
 use weir_telemetry::metrics::micros;
 use weir_telemetry::problem::Problem;
+
+use crate::decision::announce::{Announced, OnDue};
+use crate::memory::usage::default_budget_bytes;
+use crate::monitor::{Monitor, Sources};
 
 /// The longest wait for peers to acknowledge the final counts and the token handoff: many rounds of repair, and well below the
 /// 30 s that Kubernetes grants.

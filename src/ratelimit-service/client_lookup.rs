@@ -1,13 +1,15 @@
 //! Finds the identity and the counter key that a rule uses for a client's name.
 
-use crate::client_lookup;
-use crate::validation::Unanswerable;
 use std::net::IpAddr;
+
 use thiserror::Error;
 use weir_config::Config;
 use weir_config::request::path::{PathError, RequestPath};
 use weir_core::decide::{Charge, Limiter};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, RowKey, Rule, UnixMillis};
+
+use crate::client_lookup;
+use crate::validation::Unanswerable;
 
 /// The clients of a node, by its configuration and by what it has counted.
 #[derive(Clone, Copy)]

@@ -2,13 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use crate::descriptors::tree::{Descriptor, Entry, Tree};
 use weir_core::UnixMillis;
 use weir_telemetry::clock::wall_clock;
+
+use crate::descriptors::tree::{Descriptor, Entry, Tree};
 
 /// Most keys that contain values from requests. Further ones are counted under the configured key.
 const REQUEST_KEYS_MAX: usize = 32_768;

@@ -1,18 +1,20 @@
 //! Starts, reloads and stops the rate limit service.
 
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use tokio::sync::watch;
+use weir_config::Config;
+use weir_core::decide::Limiter;
+use weir_node::admission::OnDue;
+
 use crate::api::router::{IsReady, Router};
 use crate::decision::state::Judge;
 use crate::metrics::RatelimitMetrics;
 use crate::server;
 use crate::server::listener::{Server, Socket};
-use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::thread::JoinHandle;
-use tokio::sync::watch;
-use weir_config::Config;
-use weir_core::decide::Limiter;
-use weir_node::admission::OnDue;
 
 /// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.
 pub struct RatelimitService {

@@ -1,7 +1,6 @@
 //! The bounds of a call, and the errors for calls that cannot be decided. Pure.
 
 use thiserror::Error;
-
 use weir_core::Hits;
 
 /// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.

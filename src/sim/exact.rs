@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-
 use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 /// The default of `--upstream-delay`.

@@ -12,10 +12,10 @@ use x509_cert::der::{Decode as _, Encode as _};
 
 use crate::constraints::check_chain;
 use crate::errors::rejection;
-use crate::public_key::Certificate;
+use crate::provider;
+use crate::public_key::{self, Certificate};
 use crate::trust_anchors::{Anchor, Role};
 use crate::x509_fields::Fields;
-use crate::{provider, public_key};
 
 /// Decides on a certificate for which the rules of the web PKI have resulted in `error`.
 pub(crate) fn reconsider(

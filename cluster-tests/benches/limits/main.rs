@@ -15,8 +15,8 @@ use cluster_tests::upstream::DELAY_HEADER;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use self::load::{BURST, Pattern, RATE};
-use self::slots::SLOTS;
+use load::{BURST, Pattern, RATE};
+use slots::SLOTS;
 
 const PARTS: [&str; 6] = ["bucket", "queue", "concurrency", "ban", "crash", "leak"];
 /// The nodes of each cluster, and the one-way latency of its links in milliseconds.

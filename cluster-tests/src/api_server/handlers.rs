@@ -1,10 +1,5 @@
 //! Serves discovery, list, watch and write requests.
 
-use super::resource::Name;
-use crate::api_server::responses::{Answer, answer, code, is_selected, shown, text};
-use crate::api_server::store::{Call, Fault};
-use crate::api_server::watch::Watch;
-use crate::api_server::{Server, resource};
 use bytes::Bytes;
 use futures_util::stream;
 use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
@@ -12,6 +7,12 @@ use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
+
+use super::resource::Name;
+use crate::api_server::responses::{Answer, answer, code, is_selected, shown, text};
+use crate::api_server::store::{Call, Fault};
+use crate::api_server::watch::Watch;
+use crate::api_server::{Server, resource};
 
 impl Server {
     pub(super) async fn answer(&self, request: Request<Incoming>) -> Answer {

@@ -1,11 +1,12 @@
 //! Selects objects for a request, and encodes responses and watch events.
 
-use crate::api_server::store::Call;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use serde_json::{Value, json};
+
+use crate::api_server::store::Call;
 
 type Body = UnsyncBoxBody<Bytes, &'static str>;
 

@@ -1,20 +1,22 @@
 //! The listener of the API server, and the methods with which tests change objects and inject faults.
 
-use super::resource::Name;
-use crate::api_server::resource;
-use crate::api_server::store::{Call, Fault, Store};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
+
+use super::resource::Name;
+use crate::api_server::resource;
+use crate::api_server::store::{Call, Fault, Store};
 
 /// One of them. Copies are the same.
 #[derive(Clone)]

@@ -1,9 +1,11 @@
 //! The state of the API server: objects, their events, the injected faults and the recorded calls.
 
-use super::resource::Name;
+use std::collections::BTreeMap;
+
 use http::Method;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+
+use super::resource::Name;
 
 /// What goes wrong with the objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,13 +1,15 @@
 //! Streams the events and bookmarks of one watch.
 
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
 use crate::api_server::Server;
 use crate::api_server::responses::{is_selected, line, shown};
 use crate::api_server::store::{Call, Fault};
-use bytes::Bytes;
-use serde_json::json;
-use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::timeout;
 
 /// How often a watch says how far it is.
 const BOOKMARKS: Duration = Duration::from_millis(50);

@@ -1,20 +1,21 @@
 //! A running cluster: adds nodes, changes their configuration, and waits for membership and counts to converge.
 
-use crate::cluster::builder;
-use crate::cluster::builder::{ClusterBuilder, seeds};
-use crate::gossip::proxy::Wire;
-use crate::host::clock::Window;
-use crate::host::network::Network;
-use crate::wait::POLL;
-use crate::{DEADLINE, Node, Upstream, wait_until};
-use serde_json::Value;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
+
+use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::sleep;
+
+use crate::cluster::builder::{self, ClusterBuilder, seeds};
+use crate::gossip::proxy::Wire;
+use crate::host::clock::Window;
+use crate::host::network::Network;
+use crate::wait::POLL;
+use crate::{DEADLINE, Node, Upstream, wait_until};
 
 /// A running cluster. Dropping it kills every process; after a failure it prints their logs.
 #[derive(Debug)]

@@ -13,11 +13,9 @@ use tokio::time::sleep;
 
 use super::history::{Admission, Place};
 use super::injection::Injuries;
-use super::limit_kinds;
-use super::limit_kinds::Clients;
+use super::limit_kinds::{self, Clients};
 use super::load::Load;
 use super::oracle::{Spell, Stall, judge};
-pub use super::plan::NODES;
 use super::plan::{Kind, Round, letter};
 use super::recovery::{Recovery, agree, recover};
 use super::report::Report;
@@ -26,6 +24,8 @@ use crate::admin::{json, metric};
 use crate::cluster::builder::DISK_PLACE;
 use crate::host::clock::{at, now};
 use crate::{Cluster, binary};
+
+pub use super::plan::NODES;
 
 /// The furthest that a clock is set, in milliseconds.
 const STEP_MAX: u64 = 10_000;

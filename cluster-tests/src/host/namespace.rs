@@ -2,9 +2,10 @@
 //!
 //! Each is held open by a `cat` that ends when the test does, however the test ends. So nothing is left behind.
 
-use crate::prerequisite::PATH;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
+
+use crate::prerequisite::PATH;
 
 /// What only the processes in it see.
 #[derive(Debug)]

@@ -3,23 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::auth::TokenDigest;
-use super::request::{
-    EndpointCall, LIMITS_MAX, client_in_query, limits_shown, read_body, read_change, read_client, read_count,
-    read_json, read_mode,
-};
-use super::response::{AdminResponse, ApiError, ApiResult, answer, json, ok, refuse};
-use crate::audit;
-use crate::limits::client_overrides::{Change, apply, lift_ban};
-use crate::limits::counter_rows::Sweeps;
-use crate::limits::peer_state::{Survey, traffic};
-use crate::limits::preview::preview;
-use crate::limits::ranking::{money_rules, most_used};
-use crate::limits::usage_report::Reports;
-use crate::limits::{bans, client_lookup, client_overrides};
-use crate::metrics::scrape::{CONTENT_TYPE, Scrape, text_of};
-use crate::node::{LimitsChange, Node, Refused, admin_of};
-use crate::views::{ReadinessView, UnbanView, UnitsView};
 use http::{Method, StatusCode};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -27,6 +10,24 @@ use serde::Deserialize;
 use weir_core::clients::OVERRIDES_MAX;
 use weir_core::decide::Limiter;
 use weir_core::replica::NodeId;
+
+use super::auth::TokenDigest;
+use super::request::{
+    EndpointCall, LIMITS_MAX, client_in_query, limits_shown, read_body, read_change, read_client, read_count,
+    read_json, read_mode,
+};
+use super::response::{AdminResponse, ApiError, ApiResult, answer, json, ok, refuse};
+use crate::audit;
+use crate::limits::client_overrides::{self, Change, apply, lift_ban};
+use crate::limits::counter_rows::Sweeps;
+use crate::limits::peer_state::{Survey, traffic};
+use crate::limits::preview::preview;
+use crate::limits::ranking::{money_rules, most_used};
+use crate::limits::usage_report::Reports;
+use crate::limits::{bans, client_lookup};
+use crate::metrics::scrape::{CONTENT_TYPE, Scrape, text_of};
+use crate::node::{LimitsChange, Node, Refused, admin_of};
+use crate::views::{ReadinessView, UnbanView, UnitsView};
 
 /// Answers admin requests on behalf of a [`Node`].
 pub(crate) struct Api {

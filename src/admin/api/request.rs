@@ -3,10 +3,6 @@
 use std::io;
 use std::time::Duration;
 
-use super::response::{ApiError, ApiResult};
-use crate::limits::ranking::Order;
-use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
-use crate::{LimitsChange, Refused};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -14,6 +10,11 @@ use http_body_util::{BodyExt as _, Limited};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use weir_core::{RuleError, SyncMode};
+
+use super::response::{ApiError, ApiResult};
+use crate::limits::ranking::Order;
+use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
+use crate::{LimitsChange, Refused};
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;

@@ -10,11 +10,11 @@ use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Incoming};
 
-use self::Handler::{Later, Now};
 use super::auth::refusal;
 use super::handlers::Api;
 use super::request::{EndpointCall, RequestBody};
 use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, refuse, wrong_method};
+use Handler::{Later, Now};
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [

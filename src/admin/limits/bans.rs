@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use weir_core::decide::Ban;
+
 use super::counter_rows::Sweeps;
 use super::peer_state::Survey;
 use crate::Node;
 use crate::views::{BanView, BansView, rfc3339};
-use weir_core::decide::Ban;
 
 /// Returns the `shown` bans that end last. Scans the counter table.
 pub(crate) async fn list(node: &Arc<dyn Node>, sweeps: &Sweeps, shown: usize) -> BansView {

@@ -1,5 +1,14 @@
 //! Looks up one client by name: its keys, its tier, and the state of each of its limits.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use weir_core::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
+use weir_core::decide::{Limiter, WindowState};
+use weir_core::table::RowRef;
+use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
+
 use super::client_overrides;
 use super::counter_rows::{Sweeps, row_view};
 use super::family::Family;
@@ -8,13 +17,6 @@ use super::peer_state::{Survey, question_about};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::Arc;
-use weir_core::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
-use weir_core::decide::{Limiter, WindowState};
-use weir_core::table::RowRef;
-use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
 
 /// The most keys of one name that are looked at. A client of `ip+path` has one for each path.
 const MATCHES_MAX: usize = 10_000;

@@ -5,13 +5,14 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_core::clients::{ClientId, Override, OverrideKind, Question, family_id};
+use weir_core::decide::Limiter;
+use weir_core::{CountBy, KeyHash, LimitKind, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
+
 use super::family::Family;
 use crate::node::{ClientAdmin, admin_of};
 use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
 use crate::{Node, Refused};
-use weir_core::clients::{ClientId, Override, OverrideKind, Question, family_id};
-use weir_core::decide::Limiter;
-use weir_core::{CountBy, KeyHash, LimitKind, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;

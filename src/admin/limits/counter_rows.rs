@@ -3,14 +3,16 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+use weir_core::counters::Counters;
+use weir_core::decide::{Limiter, Rules};
+use weir_core::readings::{RowCount, RowCounts};
+use weir_core::table::RowView;
+use weir_core::{KeyHash, Period, RowKey, Rule, RuleId, UnixMillis};
+
 use super::family::Family;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
-use tokio::sync::Semaphore;
-use weir_core::decide::{Limiter, Rules};
-use weir_core::readings::{RowCount, RowCounts};
-use weir_core::table::{Counters, RowView};
-use weir_core::{KeyHash, Period, RowKey, Rule, RuleId, UnixMillis};
 
 /// The counters of this many earlier resets of one client are recognized.
 const RESETS_MAX: u64 = 1_000;

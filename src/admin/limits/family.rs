@@ -1,10 +1,12 @@
 //! Groups each rule with its tiers.
 
-use crate::Refused;
 use std::collections::HashMap;
+
 use weir_core::clients::{family_name, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::{KeyHash, Rule, UnixMillis};
+
+use crate::Refused;
 
 /// A rule with its tiers.
 pub(crate) struct Family<'r> {

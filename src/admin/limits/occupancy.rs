@@ -1,10 +1,12 @@
 //! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
 
-use super::peer_state::{Load, Survey};
-use crate::views::{LimitView, rfc3339};
 use std::collections::BTreeMap;
+
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{Hits, KeyHash, LimitKind, Period, Rule, UnixMillis, WindowLimit};
+
+use super::peer_state::{Load, Survey};
+use crate::views::{LimitView, rfc3339};
 
 /// The usage of one limit other than a window by one key.
 #[derive(Clone, Copy, Debug)]

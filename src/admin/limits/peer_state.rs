@@ -3,12 +3,13 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use crate::Node;
-use crate::node::ClientAdmin;
-use crate::views::{NodeTraffic, TrafficView};
 use weir_core::clients::{Question, tier_id};
 use weir_core::decide::Limiter;
 use weir_core::{KeyHash, UnixMillis, Window};
+
+use crate::Node;
+use crate::node::ClientAdmin;
+use crate::views::{NodeTraffic, TrafficView};
 
 /// The use of a bucket, a concurrency limit and a queue by one key.
 #[derive(Clone, Copy, Debug, Default)]

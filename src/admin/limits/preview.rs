@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use weir_core::WindowLimit;
+use weir_core::clients::{ClientId, OverrideKind, family_id};
+
 use super::counter_rows::{Owners, Sweeps, used};
 use super::occupancy::Usage;
 use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
 use crate::{Node, Refused};
-use weir_core::WindowLimit;
-use weir_core::clients::{ClientId, OverrideKind, family_id};
 
 /// Returns the effect of `windows` on the current clients of `rule`.
 ///

@@ -1,5 +1,14 @@
 //! The ranking of the most used limits in the cluster.
 
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
+
+use weir_core::clients::{Question, family_name};
+use weir_core::decide::Limiter;
+use weir_core::table::{RowRef, RowView};
+use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
+
 use super::counter_rows::{Owner, Owners, Sweeps, row_view, used};
 use super::family::Family;
 use super::occupancy::{Usage, peek};
@@ -7,13 +16,6 @@ use super::peer_state::{Denials, Load, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
-use std::sync::Arc;
-use weir_core::clients::{Question, family_name};
-use weir_core::decide::Limiter;
-use weir_core::table::{RowRef, RowView};
-use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 
 /// A full share, in millionths.
 const FULL: u64 = 1_000_000;

@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use weir_core::decide::{Limiter, Rules};
+use weir_core::{CountBy, KeyHash, Period, Rule, UnixMillis, Window};
+
 use super::counter_rows::Sweeps;
 use super::family::Family;
 use super::peer_state::Survey;
-use super::usage_rows;
-use super::usage_rows::Entry;
+use super::usage_rows::{self, Entry};
 use crate::node::{Completeness, admin_of};
 use crate::views::{UsagePage, UsageRow, rfc3339};
 use crate::{Node, Refused};
-use weir_core::decide::{Limiter, Rules};
-use weir_core::{CountBy, KeyHash, Period, Rule, UnixMillis, Window};
 
 /// The default and the largest number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;

@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::counter_rows::{Owners, Sweeps};
-use super::family::Family;
-use crate::Node;
 use weir_core::clients::{Terms, family_id, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::readings::RowCounts;
 use weir_core::table::RowRef;
 use weir_core::{Companion, KeyHash, Period, RowKey, RuleId, UnixMillis, Window};
+
+use super::counter_rows::{Owners, Sweeps};
+use super::family::Family;
+use crate::Node;
 
 /// The most rows whose counts by replica one call returns.
 const ROWS_MAX: usize = 1_000;
@@ -226,10 +227,11 @@ fn last_moment(window: Window) -> UnixMillis {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::readings::RowCount;
     use weir_core::replica::{Generation, ReplicaId};
     use weir_core::{Significance, SyncMode};
+
+    use super::*;
 
     #[test]
     fn the_hits_of_a_replica_without_meters_count_once_beside_those_above_a_limit() {

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::Metrics;
 use weir_core::SyncMode;
 use weir_telemetry::metrics::{Metric, counter, gauge};
+
+use super::Metrics;
 
 const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
 

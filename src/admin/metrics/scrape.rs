@@ -2,14 +2,15 @@
 
 use std::fmt;
 
-use crate::metrics::readings::Metrics;
-use crate::metrics::{cluster, node, requests};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use weir_telemetry::metrics::{Metric, MetricKind, SampleValue};
+
+use crate::metrics::readings::Metrics;
+use crate::metrics::{cluster, node, requests};
 
 /// A scrape that is being answered.
 #[derive(Debug)]

@@ -1,7 +1,8 @@
-use super::*;
 use weir_core::SyncMode;
 use weir_core::bounded::{EscrowReading, TransferStats};
 use weir_core::readings::SnapshotReading;
+
+use super::*;
 
 fn line_of<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find(|line| line.starts_with(start))

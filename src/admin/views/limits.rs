@@ -1,8 +1,8 @@
 //! The bodies for rules, their counters and changes, client resets, and `/v1/audit`.
 
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use weir_core::SyncMode;
 
 /// One rule in force: an element of `rules` in `GET /v1/limits`, and the answer to `GET`, `PUT`, `PATCH` and `DELETE

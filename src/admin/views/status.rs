@@ -1,7 +1,6 @@
 //! The bodies of `/v1/status`, of the readiness probes, and of errors.
 
 use serde::{Deserialize, Serialize};
-
 use weir_core::SyncMode;
 use weir_node::peers::NodeView;
 use weir_telemetry::problem::{Finding, Urgency};

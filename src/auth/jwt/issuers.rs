@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use weir_rules::UnixMillis;
+
 use super::claims::Claims;
 use super::jwks::PublishedKeys;
 use super::tenant::{PLACEHOLDER, Tenant};
@@ -10,7 +12,6 @@ use super::token::{Token, TokenTerms};
 use crate::credential::{CredentialHash, Held};
 use crate::rejection::TokenRejection;
 use crate::{Consumer, Issuer};
-use weir_rules::UnixMillis;
 
 /// All issuers, by name.
 #[derive(Debug, Default)]

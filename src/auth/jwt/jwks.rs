@@ -3,7 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwapOption;
@@ -11,12 +12,11 @@ use http::Uri;
 use http::uri::{PathAndQuery, Scheme};
 use thiserror::Error;
 
-use super::discovery::DiscoveryError;
-use super::jwk::Jwk;
+use super::discovery::{self, DiscoveryError};
+use super::jwk::{self, Jwk};
 use super::key_misses::KeyMisses;
 use super::tenant::Tenant;
 use super::token::Token;
-use super::{discovery, jwk};
 use crate::credential::CredentialHash;
 use crate::pem::PemSource;
 use crate::rejection::TokenRejection;

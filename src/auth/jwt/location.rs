@@ -5,9 +5,9 @@ use std::fmt;
 
 use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
+use weir_rules::FormText;
 
 use crate::credential_source::{after_scheme, only};
-use weir_rules::FormText;
 
 /// Where a request may have a signed token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use serde_json::{Map, Value};
+use weir_rules::UnixMillis;
 
 use super::claims::{Claims, RequiredClaim};
 use super::key::{Signed, TokenKey};
 use super::signature_cache::is_signed_by_any;
 use crate::credential_source::BASE64_URL;
 use crate::rejection::TokenRejection;
-use weir_rules::UnixMillis;
 
 /// Longest token that is looked at, in bytes: those with the groups of a large company have half of it.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;

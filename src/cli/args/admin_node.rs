@@ -1,10 +1,12 @@
 //! The flags that select the node whose admin API a command uses.
 
+use std::fmt;
+
+use clap::Args;
+use weir_client::admin::AdminClient;
+
 use crate::args::ratelimit;
 use crate::environment::is_variable_set;
-use clap::Args;
-use std::fmt;
-use weir_client::admin::AdminClient;
 
 /// The default of `admin.listen`.
 const GATEWAY_ADMIN: &str = "127.0.0.1:8001";

@@ -1,14 +1,16 @@
 //! The commands of `weir`, and the flags of those that have few.
 
+use std::path::PathBuf;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Parser, Subcommand};
+use weir_core::SyncMode;
+use weir_core::replica::NodeId;
+
 use super::limits::{LimitsArgs, UsageArgs};
 use super::ratelimit::RatelimitArgs;
 use super::run::RunArgs;
 use crate::args::admin_node::AdminNode;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Args, Parser, Subcommand};
-use std::path::PathBuf;
-use weir_core::SyncMode;
-use weir_core::replica::NodeId;
 #[cfg(feature = "experiments")]
 use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 #[cfg(feature = "experiments")]

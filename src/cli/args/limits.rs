@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use weir_core::{Money, RuleError, WindowLimit};
 
 use super::AdminNode;
-use weir_core::{Money, RuleError, WindowLimit};
 
 /// Validates a limit, and returns its canonical text. Dollars remain, because only the node knows whether the rule counts money.
 fn limit(text: &str) -> Result<String, RuleError> {

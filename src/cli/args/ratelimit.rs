@@ -1,7 +1,8 @@
 //! The flags of `weir ratelimit`: those of `weir run` that concern the cluster.
 
-use super::RunArgs;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
+
+use super::RunArgs;
 
 /// The flags of `weir run` that have no meaning here.
 pub(crate) const UNSUPPORTED: [&str; 22] = [

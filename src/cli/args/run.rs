@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use clap::builder::ValueParser;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, Error, FromArgMatches, Id, value_parser};
-
 use weir_config::{Argument, ArgumentValues, arguments};
 
 /// Makes [`RunArgs`] of its fields, each with its flag, in the order and below the headings of the help.

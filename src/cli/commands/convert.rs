@@ -4,11 +4,11 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
+use weir_config::FILE_BYTES_MAX;
 
 use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
 use crate::output::complain;
-use weir_config::FILE_BYTES_MAX;
 
 /// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and
 /// what became of the routes. Returns 1 when the file cannot be converted, after every error in it, and nothing is written

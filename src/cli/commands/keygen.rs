@@ -7,10 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-
-use crate::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
 use weir_auth::{CREDENTIAL_BYTES_MAX, CredentialHash};
 use weir_cluster::crypto::keyring::GossipKey;
+
+use crate::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
 
 /// Prints a fresh key from the system's entropy to standard output.
 ///

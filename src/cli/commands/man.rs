@@ -1,7 +1,6 @@
 //! `weir man`: manual pages of the commands.
 
-use std::fs;
-use std::io;
+use std::{fs, io};
 
 use anyhow::Context as _;
 use clap::CommandFactory as _;

@@ -1,10 +1,11 @@
 //! `weir mode`: prints the sync mode, or switches it in a running cluster and waits for all nodes.
 
+use weir_admin::views::{ModeView, StatusView};
+use weir_client::sync_mode::switch;
+
 use super::status;
 use crate::args::ModeArgs;
 use crate::output::print;
-use weir_admin::views::{ModeView, StatusView};
-use weir_client::sync_mode::switch;
 
 /// Tells the mode of the cluster, or switches the cluster of the node at `--admin`, and prints how many nodes
 /// know, and from when on the mode is in force.
@@ -46,8 +47,9 @@ fn report(answer: &ModeView, nodes: usize, noun: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::SyncMode;
+
+    use super::*;
 
     #[test]
     fn its_answer_says_where_the_mode_is_in_force_and_from_when_on() {

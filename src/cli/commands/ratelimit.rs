@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
-use super::run::exit_code;
-use crate::args::RatelimitArgs;
-use crate::log::{start_log, startup_error};
 use anyhow::Context as _;
 use weir_gateway::{Placement, run_ratelimit};
 use weir_ratelimit_service::standalone::{Environment, Standalone};
+
+use super::run::exit_code;
+use crate::args::RatelimitArgs;
+use crate::log::{start_log, startup_error};
 
 /// Runs the service until a signal stops it.
 pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {

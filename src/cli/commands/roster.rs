@@ -1,11 +1,11 @@
 //! `weir roster`: lists the members of the bounded mode roster, or removes one.
 
 use http::Method;
+use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
+use weir_core::text::plain;
 
 use crate::args::{RosterArgs, RosterCommand};
 use crate::output::print;
-use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
-use weir_core::text::plain;
 
 /// Shows the roster of the node at `--admin`, or has it forget a node.
 ///

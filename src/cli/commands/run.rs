@@ -4,14 +4,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use anyhow::Context as _;
+use weir_config::Config;
+use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
+
 use crate::args::RunArgs;
 use crate::config::host_checks::Inspection;
 use crate::config::kong::files as kong_files;
 use crate::config::{Loaded, UnknownVariables};
 use crate::log::{start_log, startup_error};
-use anyhow::Context as _;
-use weir_config::Config;
-use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;

@@ -4,9 +4,9 @@ use std::fs;
 use std::io::{self, Write as _};
 
 use anyhow::Context as _;
+use weir_config::json_schema;
 
 use crate::args::SchemaArgs;
-use weir_config::json_schema;
 
 /// Writes the schema to the file that was named, or to standard output.
 ///

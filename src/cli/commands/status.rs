@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use crate::args::StatusArgs;
-use crate::terminal;
-use crate::terminal::{Shown, table, text};
 use http::Method;
 use weir_admin::status::{Insight, status};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::plain;
+
+use crate::args::StatusArgs;
+use crate::terminal::{self, Shown, table, text};
 
 /// What a script is told where something needs attention: neither a failure of the command nor wrong arguments.
 const NEEDS_ATTENTION: u8 = 3;
@@ -134,9 +134,10 @@ fn state(row: &NodeStatusView) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_admin::views::{FindingView, NodeView};
     use weir_core::SyncMode;
+
+    use super::*;
 
     fn node(name: &str, ready: Option<bool>) -> NodeStatusView {
         NodeStatusView {

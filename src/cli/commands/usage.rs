@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
+
+use weir_admin::views::{UsagePage, UsageRow};
 use weir_client::admin::unsupported;
+use weir_core::text::plain;
 
 use super::limits::units::Units;
 use crate::args::{UsageArgs, UsageFormat};
 use crate::output::{complain, print, print_json};
 use crate::terminal::{table, text};
-use weir_admin::views::{UsagePage, UsageRow};
-use weir_core::text::plain;
 
 const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// About a megabyte.

@@ -7,8 +7,9 @@
 
 use std::time::SystemTime;
 
-use super::load::Loaded;
 use weir_config::ConfigError;
+
+use super::load::Loaded;
 
 /// What there is to say of it, at the settings that name it.
 pub(crate) struct Inspection {

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use super::text_file::{error, read_foreign_text};
 use weir_config::ConfigErrors;
 use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, Policies, Source, convert_all, export};
+
+use super::text_file::{error, read_foreign_text};
 
 /// Most files of one folder: decK's users have one for each team.
 const FILES_MAX: usize = 200;

@@ -1,6 +1,14 @@
 //! Merges the flags, variables and files of `weir run` and `weir ratelimit` into a validated configuration.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use weir_config::{
+    ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
+    Origin, arguments,
+};
+use weir_kong::{Policies, Summary};
+use weir_ratelimit_service::standalone::Environment;
 
 use super::kong::read_kong;
 use super::text_file::{error, read_text, whole_file};
@@ -8,12 +16,6 @@ use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN, UNSUPPORTED};
 use crate::args::{RatelimitArgs, RunArgs};
 use crate::environment::{surroundings, variable_value};
-use weir_config::{
-    ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
-    Origin, arguments,
-};
-use weir_kong::{Policies, Summary};
-use weir_ratelimit_service::standalone::Environment;
 
 /// A validated configuration with its sources.
 #[derive(Clone, Debug)]
@@ -250,11 +252,11 @@ mod tests {
     use std::io::Write as _;
 
     use clap::{CommandFactory as _, Parser as _};
+    use weir_config::RouteMatch;
+    use weir_core::SyncMode;
 
     use super::*;
     use crate::args::{Cli, Command};
-    use weir_config::RouteMatch;
-    use weir_core::SyncMode;
 
     fn run_args(args: &[&str]) -> RunArgs {
         match Cli::try_parse_from(["weir", "run"].iter().chain(args))

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use weir_config::{Argument, Layer, Origin, arguments};
+
 use crate::args::RunArgs;
 use crate::environment::SOURCES;
-use weir_config::{Argument, Layer, Origin, arguments};
 
 /// Returns each secret setting with the variable that names its file, as Docker images do.
 pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {

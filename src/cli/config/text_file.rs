@@ -5,7 +5,6 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
-
 use weir_config::{ConfigError, ConfigErrors, Origin};
 
 /// The name that errors call a file, and its text, which is UTF-8 or UTF-16.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::{Command, CommandFactory as _};
+use weir_config::{arguments, nearest};
 
 use crate::args::Cli;
-use weir_config::{arguments, nearest};
 
 const PREFIX: &str = "WEIR_";
 

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::keyring::Keyring;
-use super::seal::Envelope;
-use crate::ClusterError;
 use arc_swap::ArcSwap;
 use weir_config::ClusterConfig;
 use weir_telemetry::log::{info, warn};
+
+use super::keyring::Keyring;
+use super::seal::Envelope;
+use crate::ClusterError;
 
 /// How often the key file is read: its content is compared, so a swapped symlink of a mounted secret
 /// is seen, and no resolution of timestamps matters.

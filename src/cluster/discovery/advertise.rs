@@ -3,13 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use super::dns::Names;
-use super::scheduler::Question;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use weir_config::Config;
 use weir_io::resolver::Guise;
 use weir_telemetry::log::info;
+
+use super::dns::Names;
+use super::scheduler::Question;
 
 /// Longest wait for the names of peers: where they come later, the default route decides.
 const NAMES_MAX: Duration = Duration::from_secs(1);

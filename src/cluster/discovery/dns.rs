@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-
-use super::scheduler::{ADDRESSES_MAX, Question};
 use weir_io::resolver::{
     NameServers, Patience, Resolver, Target, Targets, Unresolved, look_up, look_up_targets,
 };
+
+use super::scheduler::{ADDRESSES_MAX, Question};
 
 /// A lost datagram costs a start no more than this: pods have less time than the five seconds that resolvers take.
 const PATIENCE: Patience = Patience {

@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use rand::Rng;
+use weir_io::resolver::{Guise, Unresolved};
 
 use super::dns::Peers;
 use super::status::{DiscoveryStatus, NameStatus};
-use weir_io::resolver::{Guise, Unresolved};
 
 /// First and longest pause while no peer is known.
 const SEARCH: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));

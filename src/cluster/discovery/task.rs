@@ -4,9 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::advertise::source_towards;
-use super::scheduler::Search;
-use crate::clock::Clock;
 use chitchat::ChitchatHandle;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -16,8 +13,11 @@ use weir_config::Config;
 use weir_core::membership::View;
 use weir_telemetry::log::{debug, info, warn};
 
+use super::advertise::source_towards;
 use super::dns::Names;
+use super::scheduler::Search;
 use super::status::DiscoveryStatus;
+use crate::clock::Clock;
 
 /// The longest sleep: what ends it earlier is an answer or a change of membership.
 const SLEEP_MAX: Duration = Duration::from_secs(60);

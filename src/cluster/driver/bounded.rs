@@ -3,9 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::bounded_log::{Notice, ShareLog};
-use crate::membership::attributes;
-use crate::membership::task::MembershipCommand;
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
 use weir_core::bounded::{Escrow, EscrowReading, EscrowStatus, ForgetError, RosterConfig, ShareTable};
@@ -15,6 +12,10 @@ use weir_core::membership::{ModeVersion, View};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
+
+use super::bounded_log::{Notice, ShareLog};
+use crate::membership::attributes;
+use crate::membership::task::MembershipCommand;
 
 /// The module that said it when people began to filter by it.
 const TARGET: &str = "weir::cluster::steward";

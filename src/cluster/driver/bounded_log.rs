@@ -136,8 +136,9 @@ impl Notice {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::replica::Generation;
+
+    use super::*;
 
     fn replica(node: &str, generation: u64) -> ReplicaId {
         ReplicaId {

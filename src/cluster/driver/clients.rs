@@ -7,16 +7,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::membership::task::OlderReplicas;
-use crate::transport::socket::Sender;
 use tokio::sync::{mpsc, oneshot};
 use weir_core::Now;
 use weir_core::clients::{Answer, ClientSync, Endpoint, Question, SurveyMessage, SyncContext};
 use weir_core::decide::Limiter;
-use weir_core::gossip::codec::{Body, Digest, DigestEntry, Frame};
-use weir_core::gossip::{Replication, codec};
+use weir_core::gossip::Replication;
+use weir_core::gossip::codec::{self, Body, Digest, DigestEntry, Frame};
 use weir_core::membership::{Member, View};
 use weir_core::replica::ReplicaId;
+
+use crate::membership::task::OlderReplicas;
+use crate::transport::socket::Sender;
 
 /// An unanswered question is repeated at this interval.
 const REPEAT_AFTER: Duration = Duration::from_millis(250);

@@ -7,17 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::bounded::EscrowDriver;
-use super::clients::{ClientDriver, Inquiry, Replies};
-use super::readiness::Readiness;
-use crate::clock;
-use crate::clock::Clock;
-use crate::discovery::status::DiscoveryStatus;
-use crate::flusher::Flusher;
-use crate::membership::chitchat_transport::InboxMessage;
-use crate::membership::task::MembershipCommand;
-use crate::status::ClusterStatus;
-use crate::transport::socket::{Received, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -33,6 +22,17 @@ use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_telemetry::log::{debug, warn};
+
+use super::bounded::EscrowDriver;
+use super::clients::{ClientDriver, Inquiry, Replies};
+use super::readiness::Readiness;
+use crate::clock::{self, Clock};
+use crate::discovery::status::DiscoveryStatus;
+use crate::flusher::Flusher;
+use crate::membership::chitchat_transport::InboxMessage;
+use crate::membership::task::MembershipCommand;
+use crate::status::ClusterStatus;
+use crate::transport::socket::{Received, Receiver, Sender, Transport};
 
 /// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
 /// millisecond.

@@ -1,6 +1,7 @@
 //! Decides when a starting node may take traffic.
 
 use std::time::Duration;
+
 use tokio::sync::watch;
 
 /// Decides when a node may take traffic: once it knows what can be known of peers, or nobody answered.

@@ -2,17 +2,18 @@
 
 use std::sync::{MutexGuard, PoisonError};
 
+use weir_core::membership::{Member, Presence};
+use weir_core::replica::ReplicaId;
+use weir_core::table::CapacityLoss;
+use weir_core::{UnixMillis, Window};
+use weir_telemetry::clock::wall_clock;
+
 use super::History;
 use crate::driver::clients::Reply;
 use crate::driver::event_loop::DriverCommand;
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
-use weir_core::membership::{Member, Presence};
-use weir_core::replica::ReplicaId;
-use weir_core::table::CapacityLoss;
-use weir_core::{UnixMillis, Window};
-use weir_telemetry::clock::wall_clock;
 
 /// The losses that can shorten a report.
 const LOSSES: [CapacityLoss; 5] = [

@@ -11,6 +11,16 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
+use weir_core::bounded::EscrowStatus;
+use weir_core::clients::{Answer, Question};
+use weir_core::decide::Limiter;
+use weir_core::lease::LeaseHealth;
+use weir_core::membership::{LimitChanges, Member, ModeVersion, View};
+use weir_core::readings::RowCounts;
+use weir_core::replica::{NodeId, ReplicaId};
+use weir_core::table::RowRef;
+use weir_core::{SyncMode, UnixMillis, Windows};
+use weir_telemetry::problem::Problem;
 
 use super::ClusterError;
 use super::clock::Clock;
@@ -24,16 +34,6 @@ use crate::driver::event_loop::{DriverCommand, KeptRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
 use crate::membership::task::{MembershipCommand, OlderReplicas};
-use weir_core::bounded::EscrowStatus;
-use weir_core::clients::{Answer, Question};
-use weir_core::decide::Limiter;
-use weir_core::lease::LeaseHealth;
-use weir_core::membership::{LimitChanges, Member, ModeVersion, View};
-use weir_core::readings::RowCounts;
-use weir_core::replica::{NodeId, ReplicaId};
-use weir_core::table::RowRef;
-use weir_core::{SyncMode, UnixMillis, Windows};
-use weir_telemetry::problem::Problem;
 
 /// Rows that one request for counts may name.
 const ROWS_MAX: usize = 1_000;

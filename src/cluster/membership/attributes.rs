@@ -144,9 +144,10 @@ pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
 mod tests {
     use std::collections::HashMap;
 
-    use super::*;
     use weir_core::membership::{Announcement, ModeVersion};
     use weir_core::{SyncMode, UnixMillis};
+
+    use super::*;
 
     #[test]
     fn what_a_node_publishes_is_what_its_peers_read() {

@@ -8,17 +8,19 @@ use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use async_trait::async_trait;
+use chitchat::transport::{Socket, Transport as ChitchatTransport};
+use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
+use tokio::sync::mpsc;
+use weir_core::counters::Counters;
+use weir_core::table::CapacityLoss;
+use weir_telemetry::log::debug;
+
 use super::departure_receipts::Receipts;
 use super::handshake_filter::Handshakes;
 use super::member_limit;
 use crate::clock::Clock;
 use crate::transport::socket::Sender;
-use async_trait::async_trait;
-use chitchat::transport::{Socket, Transport as ChitchatTransport};
-use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
-use tokio::sync::mpsc;
-use weir_core::table::{CapacityLoss, Counters};
-use weir_telemetry::log::debug;
 
 /// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and
 /// the next round makes up for them.

@@ -1,12 +1,14 @@
 //! Reads the members and their attributes from chitchat's node states.
 
-use super::attributes;
-use super::record_cache::PeerRecords;
-use chitchat::{Chitchat, ChitchatId, NodeState};
 use std::collections::BTreeMap;
+
+use chitchat::{Chitchat, ChitchatId, NodeState};
 use weir_core::membership::{Attributes, Sighting};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::log::debug;
+
+use super::attributes;
+use super::record_cache::PeerRecords;
 
 pub(super) fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
     let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();

@@ -5,12 +5,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weir_telemetry::log::debug;
-
 use weir_core::bounded::{EstateRecord, RosterRecord};
-use weir_core::replica::ReplicaId;
-
 use weir_core::membership::LimitChanges;
+use weir_core::replica::ReplicaId;
+use weir_telemetry::log::debug;
 
 /// A value under a key, and its version in the owner's state.
 pub(crate) type Versioned<'a> = Option<(u64, &'a str)>;
@@ -92,8 +90,9 @@ fn read<T>(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::replica::Generation;
+
+    use super::*;
 
     #[test]
     fn a_record_is_read_once_per_version_and_one_that_cannot_be_read_changes_nothing() {

@@ -7,14 +7,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::attributes;
-use super::chitchat_transport::GossipTransport;
-use super::departure_receipts::Receipts;
-use super::handshake_filter::Calls;
-use super::node_states::{histories, sightings, told};
-use super::record_cache::PeerRecords;
-use crate::clock::Clock;
-use crate::flusher::Flusher;
 use arc_swap::ArcSwap;
 use chitchat::{
     ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, spawn_chitchat,
@@ -28,6 +20,15 @@ use weir_core::membership::{
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, Windows};
 use weir_telemetry::log::{debug, error, info, warn};
+
+use super::attributes;
+use super::chitchat_transport::GossipTransport;
+use super::departure_receipts::Receipts;
+use super::handshake_filter::Calls;
+use super::node_states::{histories, sightings, told};
+use super::record_cache::PeerRecords;
+use crate::clock::Clock;
+use crate::flusher::Flusher;
 
 /// How long chitchat knows the dead; for half of it, it tells of them. A node that hears of one begins to count anew,
 /// so where nodes restart sooner than that, nobody ever forgets anybody: digests grow, and whoever has ceased to tell is sent

@@ -13,10 +13,11 @@ use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::sync::PoisonError;
 
-use super::file::{SignedFile, remove_if_present};
-use super::{SnapshotError, Store, format};
 use weir_core::UnixMillis;
 use weir_core::decide::Limiter;
+
+use super::file::{SignedFile, remove_if_present};
+use super::{SnapshotError, Store, format};
 
 const CLIENTS: &str = ".clients";
 const CHANGES: &str = ".changes";
@@ -112,12 +113,13 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::*;
-    use crate::snapshot::Place;
     use rand::rngs::StdRng;
     use rand::{Rng as _, SeedableRng as _};
     use weir_core::clients::{ClientId, Override, OverrideKind};
     use weir_core::{KeyHash, RuleId, Significance, SyncMode};
+
+    use super::*;
+    use crate::snapshot::Place;
 
     #[test]
     fn every_saved_change_survives_a_crash() {

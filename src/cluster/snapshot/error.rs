@@ -1,6 +1,7 @@
 //! The errors of writing and reading a snapshot.
 
 use std::io;
+
 use thiserror::Error;
 
 /// Why a snapshot was not written, or not read.

@@ -7,12 +7,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use ring::hmac;
-
-use super::format::{Head, Reader, Writer};
-use super::{SnapshotError, format};
 use weir_config::Config;
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::replica::NodeId;
+
+use super::SnapshotError;
+use super::format::{self, Head, Reader, Writer};
 
 /// Largest file: some thirty million counts. Beyond it the rest is left out, and the log says so.
 const BYTES_MAX: u64 = 1 << 30;
@@ -254,8 +254,9 @@ fn folder(path: &Path) -> &Path {
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use super::*;
     use weir_core::UnixMillis;
+
+    use super::*;
 
     fn head(written_at: u64) -> Head {
         Head {

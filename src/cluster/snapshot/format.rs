@@ -12,12 +12,12 @@
 use std::io::{self, Read, Write};
 
 use ring::hmac;
+use weir_core::UnixMillis;
+use weir_core::gossip::codec::{self, Body, Delta, DeltaRow, FRAME_BYTES_MAX, Frame, Interval};
+use weir_core::gossip::sort_kept;
+use weir_core::replica::{Generation, NodeId, ReplicaId};
 
 use super::SnapshotError;
-use weir_core::UnixMillis;
-use weir_core::gossip::codec::{Body, Delta, DeltaRow, FRAME_BYTES_MAX, Frame, Interval};
-use weir_core::gossip::{codec, sort_kept};
-use weir_core::replica::{Generation, NodeId, ReplicaId};
 
 const MAGIC: &[u8; 16] = b"weir snapshot 1\n";
 /// Bytes of the checksum.
@@ -204,9 +204,10 @@ pub(super) fn sized(bytes: &mut impl Read, most: usize) -> Result<Vec<u8>, Snaps
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::*;
     use weir_core::gossip::codec::{COUNT_MAX, GRANTS_MAX, Grant};
     use weir_core::{KeyHash, RowKey, RuleId, Window};
+
+    use super::*;
 
     const DAY: Window = Window {
         start: UnixMillis(1_767_571_200_000),

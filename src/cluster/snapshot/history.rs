@@ -7,10 +7,11 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 
-use super::{SnapshotError, Store, format};
-use crate::history::{BYTES_MAX, History};
 use weir_core::UnixMillis;
 use weir_core::replica::ReplicaId;
+
+use super::{SnapshotError, Store, format};
+use crate::history::{BYTES_MAX, History};
 
 const HISTORY: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";

@@ -9,13 +9,14 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::SnapshotError;
-use super::clients::SavedVersions;
-use super::file::Place;
 use weir_core::UnixMillis;
 use weir_telemetry::clock::since_epoch;
 use weir_telemetry::log::{info, warn};
 use weir_telemetry::problem::Problem;
+
+use super::SnapshotError;
+use super::clients::SavedVersions;
+use super::file::Place;
 
 /// Follows the name of a file that was set aside, and precedes the time.
 const UNREADABLE: &str = ".unreadable-";

@@ -2,19 +2,20 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
+use weir_core::UnixMillis;
+use weir_core::gossip::codec::DeltaRow;
+use weir_core::readings::SnapshotReading;
 
 use super::file::{Draft, Place, Written};
 use super::format::Head;
 use super::{PREVIOUS, SnapshotError, Store};
 use crate::ClusterHandle;
-use weir_core::UnixMillis;
-use weir_core::gossip::codec::DeltaRow;
-use weir_core::readings::SnapshotReading;
 
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
 const SOON: Duration = Duration::from_secs(1);

@@ -9,13 +9,6 @@ use std::net::{IpAddr, SocketAddr, UdpSocket as StdUdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::fragment;
-use super::fragment::{Content, Reassembly};
-use super::legacy_replay::Unnumbered;
-use super::replay::{Greeting, ReplayGuard};
-use super::stats::TransportCounters;
-use crate::crypto::nonce::{Life, Numbers};
-use crate::crypto::seal::Envelope;
 use arc_swap::ArcSwap;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
@@ -24,6 +17,13 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{debug, info, warn};
+
+use super::fragment::{self, Content, Reassembly};
+use super::legacy_replay::Unnumbered;
+use super::replay::{Greeting, ReplayGuard};
+use super::stats::TransportCounters;
+use crate::crypto::nonce::{Life, Numbers};
+use crate::crypto::seal::Envelope;
 
 /// Asked of the kernel for each direction: a burst of thousands of datagrams fits while the thread is
 /// busy. With the default of about 200 KiB, 9 % were lost at 50,000 changed keys a tick.

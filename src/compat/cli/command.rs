@@ -11,6 +11,7 @@ use crate::cli::args::{
     CheckArgs, CompletionsArgs, ConvertArgs, KeygenArgs, LimitsArgs, ManArgs, ModeArgs, RosterArgs, RunArgs,
     SchemaArgs, StatusArgs,
 };
+
 #[cfg(feature = "experiments")]
 use crate::cli::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use super::unsupported;
-use crate::cli::args::AdminNode;
-use crate::compat::Convert;
 use clap::Error;
 use weir_cli::args as current;
 use weir_core::WindowLimit;
+
+use super::unsupported;
+use crate::cli::args::AdminNode;
+use crate::compat::Convert;
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug)]

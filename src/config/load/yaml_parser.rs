@@ -11,8 +11,7 @@ use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use crate::diagnostics::error::{ConfigError, Origin};
 use crate::tree::{Entry, Node, Value};
-use crate::yaml::Bounds;
-use crate::yaml::Budget;
+use crate::yaml::{Bounds, Budget};
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
 pub const FILE_BYTES_MAX: usize = 8 << 20;

@@ -1,5 +1,12 @@
 //! The root of the validated configuration.
 
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use http::HeaderName;
+use weir_auth::Consumer;
+use weir_rules::{CountBy, NodeId, Rule, SyncMode};
+
 use super::kubernetes::{KubernetesConfig, TenancyConfig};
 use super::limits::{LimitsConfig, TableSizeOrigin};
 use super::listeners::ListenerConfig;
@@ -17,11 +24,6 @@ use crate::model::proxy::DownstreamConfig;
 use crate::model::routes::route::{RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use http::HeaderName;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use weir_auth::Consumer;
-use weir_rules::{CountBy, NodeId, Rule, SyncMode};
 
 /// Everything a node needs to know, checked: holding one means it is valid.
 #[derive(Clone, Debug, PartialEq)]

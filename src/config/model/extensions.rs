@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use weir_auth::KeyExpiries;
+
 use super::routes::llm::LlmConfig;
 use super::routes::route::RouteConfig;
-use weir_auth::KeyExpiries;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

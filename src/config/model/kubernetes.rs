@@ -1,8 +1,9 @@
 //! The settings of the Kubernetes controller.
 
-use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+
+use ipnet::IpNet;
 
 /// The settings of the Kubernetes controller.
 #[derive(Clone, Debug, PartialEq, Eq)]

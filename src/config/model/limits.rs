@@ -1,11 +1,13 @@
 //! The rules, and the settings that all of them share.
 
-use crate::model::rules::definition::RuleDefinition;
-use crate::text::format::text;
-use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
+
+use serde_json::{Value, json};
 use weir_rules::{HeaderSettings, IpPrefixes, Overflow, Who};
+
+use crate::model::rules::definition::RuleDefinition;
+use crate::text::format::text;
 
 /// The rules and the bounds of counting.
 #[derive(Clone, Debug, PartialEq)]

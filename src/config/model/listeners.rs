@@ -1,9 +1,10 @@
 //! Listeners and their TLS settings.
 
-use serde_json::{Value, json};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+
+use serde_json::{Value, json};
 use weir_auth::pem::PemSource;
 
 /// One address that clients connect to.

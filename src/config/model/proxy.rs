@@ -1,7 +1,8 @@
 //! Request limits and timeouts, and the headers that identify a client.
 
-use http::HeaderName;
 use std::time::Duration;
+
+use http::HeaderName;
 
 /// The header by which trusted proxies say whom they speak for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,10 @@
 //! The settings of the rate limit service: its listener, domains and descriptors.
 
-use crate::text::format::Redacted;
 use std::net::SocketAddr;
+
 use weir_rules::{Period, Rule};
+
+use crate::text::format::Redacted;
 
 /// What callers that name this domain are limited by.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,11 +1,13 @@
 //! The settings of cluster membership, counter replication and the bounded mode.
 
-use crate::text::format::Redacted;
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
 use weir_rules::{Significance, SyncMode, WithoutShare};
+
+use crate::text::format::Redacted;
 
 /// Membership and the gossip transport.
 #[derive(Clone, PartialEq, Eq)]

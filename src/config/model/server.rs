@@ -1,9 +1,10 @@
 //! The settings of the admin API, DNS resolution and hot reload.
 
-use crate::text::format::Redacted;
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
+
+use crate::text::format::Redacted;
 
 /// The admin API's listener.
 #[derive(Clone, PartialEq, Eq)]

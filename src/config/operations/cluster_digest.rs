@@ -1,11 +1,11 @@
 //! The identity key and the digest of the settings that all nodes of a cluster must share.
 
 use sha2::{Digest as _, Sha256};
+use weir_rules::Who;
 
 use crate::Config;
 use crate::sections::rules::json::digest_texts;
 use crate::text::format::hex;
-use weir_rules::Who;
 
 impl Config {
     /// The key that client identities are hashed with: the first 16 bytes of SHA-256 over the label

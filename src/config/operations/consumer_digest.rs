@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 
+use weir_auth::{Consumer, Credential, CredentialKind, HtpasswdUser, Issuer, KeyExpiries};
+
 use super::cluster_digest::hash;
 use crate::Config;
 use crate::text::format::hex;
-use weir_auth::{Consumer, Credential, CredentialKind, HtpasswdUser, Issuer, KeyExpiries};
 
 type Hash = [u8; 32];
 
@@ -107,9 +108,9 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use serde_json::{Value, json};
+    use weir_auth::CredentialHash;
 
     use super::*;
-    use weir_auth::CredentialHash;
 
     fn document() -> Value {
         let key = |text: &str| CredentialHash::of_key(text.as_bytes()).to_string();

@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::Config;
-use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
-use crate::model::listeners::ListenerConfig;
-use crate::model::listeners::clash;
 use weir_auth::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
+
+use crate::Config;
+use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
+use crate::model::listeners::{ListenerConfig, clash};
 
 impl Config {
     /// This configuration, and beside it the listeners of `others` with all that they lead to. Requests of either's listeners

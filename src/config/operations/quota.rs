@@ -8,14 +8,14 @@ use std::collections::HashMap;
 use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
+use weir_auth::{AuthConfig, Source};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::headers::headers_of_rule;
-use weir_auth::{AuthConfig, Source};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
 
 /// A type of credential, in the order in which Kong checks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

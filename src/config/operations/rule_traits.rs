@@ -1,10 +1,12 @@
 //! Derives the limiter's view of the rule settings that the released `Rule` lacks.
 
-use crate::Config;
-use crate::model::rules::selector::Selector;
 use std::collections::HashSet;
+
 use weir_auth::{Source, TokenPlace};
 use weir_rules::{CountBy, RuleTraits, TraitsByRule, family_name};
+
+use crate::Config;
+use crate::model::rules::selector::Selector;
 
 impl Config {
     /// Derives the limiter's view of the settings that [`Rule`](weir_rules::Rule) lacks. Rules with only defaults are left out.

@@ -1,6 +1,7 @@
 //! Validates a change to a rule in a running cluster, with the same errors as in the file.
 
 use serde_json::json;
+use weir_rules::{Rule, SyncMode, Windows, family_name};
 
 use crate::Config;
 use crate::diagnostics::error::{Origin, Report};
@@ -9,9 +10,7 @@ use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
 use crate::sections::names::Names;
-use crate::sections::rules::limit_kinds;
-use crate::sections::rules::rule;
-use weir_rules::{Rule, SyncMode, Windows, family_name};
+use crate::sections::rules::{limit_kinds, rule};
 
 impl Config {
     /// Why this configuration cannot hold, while the cluster is in `mode`, with the windows that were set `live`, by the

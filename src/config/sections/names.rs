@@ -1,12 +1,14 @@
 //! Collects defined and referenced names, and reports duplicate and unknown ones.
 
+use std::collections::HashMap;
+
+use weir_rules::Who;
+
 use super::upstreams::timeouts::UpstreamTimeouts;
 use crate::diagnostics::error::{At, Report, did_you_mean};
 use crate::model::extensions::Extensions;
 use crate::schema::section_reader::{Found, Section};
 use crate::text::scalars::plain_name;
-use std::collections::HashMap;
-use weir_rules::Who;
 
 /// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
 const NEAREST_MAX: usize = 100;

@@ -6,12 +6,12 @@ use std::str::FromStr;
 
 use http::Uri;
 use http::uri::Scheme;
+use weir_auth::pem::{BEGIN, is_pem};
+use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
 use crate::text::scalars::{Wrong, integer, invalid, shown, socket_addr, wrong};
-use weir_auth::pem::{BEGIN, is_pem};
-use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
 
 /// Longest path of a route or target: far above any that a person writes.
 const PATH_BYTES_MAX: usize = 1024;

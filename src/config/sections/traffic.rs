@@ -3,15 +3,17 @@
 use std::collections::HashSet;
 
 use http::{HeaderValue, StatusCode};
+use weir_auth::Consumer;
+use weir_rules::{SyncMode, Who};
 
 use super::consumers::consumer;
 use super::names::{Names, unique_name};
+use super::routes;
 use super::routes::reader::AllRoutes;
 use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
-use super::rules::rule;
+use super::rules::{self, rule};
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
-use super::{routes, rules};
 use crate::diagnostics::error::{Origin, Report};
 use crate::maxima;
 use crate::model::extensions::Extensions;
@@ -23,8 +25,6 @@ use crate::model::server::DnsConfig;
 use crate::model::surroundings::Surroundings;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::section_reader::{Found, Section};
-use weir_auth::Consumer;
-use weir_rules::{SyncMode, Who};
 
 /// What requests meet on their way.
 pub(crate) struct Traffic {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use weir_rules::{Overflow, SyncMode};
+
 use super::{errors, with_base};
 use crate::{Config, WithoutShare};
-use weir_rules::{Overflow, SyncMode};
 
 fn load(text: &str) -> Config {
     Config::from_yaml("w.yaml", &with_base(text)).unwrap()

@@ -1,12 +1,14 @@
 //! Rules by whom they concern, consumers, and what of them makes no sense.
 
+use std::path::PathBuf;
+
+use weir_auth::{CredentialHash, CredentialKind};
+use weir_rules::{CountBy, Missing, Period, Who};
+
 use super::{errors, with_base};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::surroundings::Surroundings;
-use std::path::PathBuf;
-use weir_auth::{CredentialHash, CredentialKind};
-use weir_rules::{CountBy, Missing, Period, Who};
 
 const COUNT_BY: &str = include_str!("../../../docs/examples/count-by.yaml");
 const CONSUMERS: &str = include_str!("../../../docs/examples/consumers.yaml");

@@ -1,8 +1,9 @@
 //! Token buckets, concurrency limits, queues and bans in rules.
 
+use weir_rules::{Rule, SyncMode};
+
 use super::{errors, with_base};
 use crate::Config;
-use weir_rules::{Rule, SyncMode};
 
 fn load(rules: &str) -> Config {
     Config::from_yaml("w.yaml", &with_base(&format!("rules:\n{rules}\n"))).unwrap()

@@ -18,15 +18,16 @@ mod warnings;
 use std::time::Duration;
 
 use proptest::prelude::*;
+use weir_rules::{CountBy, Period, RuleScope, SyncMode};
 
-pub(super) use self::secrets::load_with_secret;
 use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::routes::route::{HostMatch, PathChange, PathMatch, RouteAction};
 use crate::model::surroundings::Surroundings;
 use crate::operations::cluster_digest::has_other_identities;
-use weir_rules::{CountBy, Period, RuleScope, SyncMode};
+
+pub(super) use self::secrets::load_with_secret;
 
 const MINIMAL: &str = include_str!("../../../docs/examples/minimal.yaml");
 const THREE_NODES: &str = include_str!("../../../docs/examples/three-nodes.yaml");

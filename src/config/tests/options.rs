@@ -1,10 +1,10 @@
 //! What rules do in their own way: that it reads back, and what is refused.
 
 use http::{HeaderMap, Method, StatusCode};
+use weir_rules::{Algorithm, HeaderStyle, Overflow, SyncMode, WithoutShare};
 
 use super::{errors, with_base};
 use crate::Config;
-use weir_rules::{Algorithm, HeaderStyle, Overflow, SyncMode, WithoutShare};
 
 const EXAMPLES: [&str; 6] = [
     include_str!("../../../docs/examples/sliding.yaml"),

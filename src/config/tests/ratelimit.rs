@@ -1,9 +1,10 @@
 //! The section `ratelimit`.
 
+use weir_rules::CountBy;
+
 use super::errors;
 use crate::Config;
 use crate::model::ratelimit::DescriptorLimit;
-use weir_rules::CountBy;
 
 fn with_descriptors(text: &str) -> String {
     format!("node_id: a\nratelimit: {{domains: [{{domain: edge, descriptors: [\n{text}]}}]}}\n")

@@ -1,10 +1,10 @@
 //! Formats values for JSON and debug output.
 
+use std::fmt::{self, Write as _};
+use std::time::Duration;
+
 use humantime::format_duration;
 use serde_json::Value;
-use std::fmt;
-use std::fmt::Write as _;
-use std::time::Duration;
 use weir_rules::Period;
 
 /// Stands for an optional secret where it would be printed.

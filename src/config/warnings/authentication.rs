@@ -1,9 +1,10 @@
 //! Credentials that are never checked, and checks that admit more or fewer clients than they appear to.
 
+use weir_auth::{Credential, CredentialKind, Source, TokenTerms};
+
 use super::Warnings;
 use crate::Config;
 use crate::model::routes::route::RouteConfig;
-use weir_auth::{Credential, CredentialKind, Source, TokenTerms};
 
 /// Issuers that sign tokens for anyone who creates an account or project there.
 const SHARED_ISSUERS: [&str; 6] = [

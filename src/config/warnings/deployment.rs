@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_rules::KeyPart;
+
 use super::Warnings;
 use super::rules::positioned;
 use crate::Config;
@@ -10,7 +12,6 @@ use crate::diagnostics::error::did_you_mean;
 use crate::model::proxy::ClientIpHeader;
 use crate::model::rules::selector::Selector;
 use crate::text::scalars::shown;
-use weir_rules::KeyPart;
 
 /// The shortest calendar month.
 const MONTH: Duration = Duration::from_secs(28 * 86_400);

@@ -1,6 +1,7 @@
 //! Limits that a forward auth listener cannot enforce, because it sees only the headers of a request.
 
 use http::{HeaderMap, StatusCode};
+use weir_rules::KeyPart;
 
 use super::Warnings;
 use super::rules::{applies_to, positioned};
@@ -9,7 +10,6 @@ use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::text::scalars::shown;
-use weir_rules::KeyPart;
 
 const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";
 

@@ -5,14 +5,14 @@
 use std::collections::HashMap;
 
 use http::HeaderName;
+use weir_auth::FIELDS as CONSUMER_HEADERS;
+use weir_rules::{CountBy, RuleScope};
 
 use super::Warnings;
 use super::rules::{applies_to, positioned};
 use crate::Config;
 use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
-use weir_auth::FIELDS as CONSUMER_HEADERS;
-use weir_rules::{CountBy, RuleScope};
 
 /// Headers that name the client's address.
 const ADDRESS_HEADERS: [&str; 5] = [

@@ -27,14 +27,14 @@ mod routes;
 mod rules;
 mod unused;
 
+use weir_rules::UnixMillis;
+
 use super::Config;
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
 use crate::sections::consumers::api_keys::expiry_of_each;
 use crate::text::scalars::shown;
-use collector::WARNINGS_MAX;
-use collector::Warnings;
-use weir_rules::UnixMillis;
+use collector::{WARNINGS_MAX, Warnings};
 
 impl Config {
     /// Returns up to 100 warnings about settings that are valid but ineffective. `layer` is the source of this configuration,

@@ -2,6 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 
+use weir_rules::{
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who, family_name,
+};
+
 use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
@@ -9,9 +13,6 @@ use crate::Config;
 use crate::model::routes::route::{PathMatch, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::text::scalars::shown;
-use weir_rules::{
-    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who, family_name,
-};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;

@@ -1,13 +1,14 @@
 //! Settings that another setting disables.
 
+use weir_auth::{Source, TokenTimes};
+use weir_rules::SyncMode;
+
 use super::Warnings;
 use super::rules::positioned;
 use crate::Config;
 use crate::model::listeners::ClientAuth;
 use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use weir_auth::{Source, TokenTimes};
-use weir_rules::SyncMode;
 
 /// A condition, the keys that have no effect while it holds, and the reason.
 type Disabled<'d> = (bool, &'d [&'d str], &'d str);

@@ -320,9 +320,9 @@ fn source_of<'s>(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
 
+    use super::*;
     use crate::reflector::source::kept;
 
     fn object(name: &str, version: u32) -> (Name, Manifest) {

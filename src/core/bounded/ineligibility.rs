@@ -1,9 +1,9 @@
 //! The reasons for which a replica takes no share of a window.
 
 use thiserror::Error;
+use weir_rules::{SyncMode, UnixMillis};
 
 use crate::replica::ReplicaId;
-use weir_rules::{SyncMode, UnixMillis};
 
 /// Why a replica takes no share of a window. Nothing changed; asking again later may succeed, except after
 /// [`Blocked::Leaving`], [`Blocked::Superseded`] and [`Blocked::Forgotten`], which are final.

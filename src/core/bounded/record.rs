@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use weir_rules::UnixMillis;
 
 use crate::replica::{Generation, NodeId, ReplicaId};
-use weir_rules::UnixMillis;
 
 /// What one replica says of the roster. Only its owner changes it; whoever hears two versions keeps the
 /// newer one. All instants are by the clock of whoever wrote them first.

@@ -5,15 +5,15 @@
 //! another never holds more for it, so views that differ still sum to at most L (`docs/internals/bounded.md`).
 
 use std::cmp::Reverse;
+use std::hash::Hasher as _;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use siphasher::sip128::{Hasher128 as _, SipHasher24};
-use std::hash::Hasher as _;
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::share_source::Shares;
 use crate::replica::ReplicaId;
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 /// The members of one window start as one of them counted them, and which of them holds the share.
 /// The divisor of every window with this start, fixed once made.

@@ -3,8 +3,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::decide::WindowState;
 use weir_rules::{KeyHash, Period, UnixMillis, Window};
+
+use crate::decide::WindowState;
 
 const SETS: usize = 512;
 const WAYS: usize = 4;

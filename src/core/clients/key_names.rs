@@ -1,7 +1,8 @@
 //! Which client a key hash stands for, on the node that saw it: for the operator's eyes only.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 
 use weir_rules::{Identity, KeyHash};

@@ -3,10 +3,11 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, Period, Rule, RuleId, UnixMillis};
+
 use super::rule_settings::{family_id, tier_id};
 use crate::decide::rules::window::WindowEntry;
 use crate::table::schedule::Schedule;
-use weir_rules::{Companion, Period, Rule, RuleId, UnixMillis};
 
 /// The meters of one rule or tier.
 pub(crate) struct Meter {

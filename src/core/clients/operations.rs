@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
+
 use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, RETENTION, TierHistory};
 use super::rule_settings::{ClientRules, family_id};
 use super::store::{ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX};
@@ -12,7 +14,6 @@ use super::table::{LOCAL, ReadOptions};
 use super::{RuleTraits, TraitsByRule};
 use crate::decide::rules::compiled::{ClientEntry, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
-use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
 /// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
 const LASTING: Duration = Duration::from_secs(60);

@@ -3,14 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
+use bincode::{Decode, Encode};
+use siphasher::sip128::SipHasher24;
+use weir_rules::{Hits, KeyHash, UnixMillis};
+
 use super::operations::Clients;
 use super::record::{Override, OverrideKind};
 use super::table::Record as _;
 use super::tier_id;
 use crate::decide::Charge;
-use bincode::{Decode, Encode};
-use siphasher::sip128::SipHasher24;
-use weir_rules::{Hits, KeyHash, UnixMillis};
 
 /// The most memory that decoding a question or an answer may claim.
 const DECODED_BYTES_MAX: usize = 1 << 20;

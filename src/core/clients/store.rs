@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
+use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
+
 use super::record::{ClientId, Override, OverrideKind, Profile};
 use super::table::{Stream, Table};
-use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
 
 /// The most runtime limits, and the most operator bans, that are active at once.
 pub const OVERRIDES_MAX: usize = 50_000;

@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::overridden_rules::Families;
-use super::record::ClientId;
 use bincode::{Decode, Encode};
 use weir_rules::{KeyHash, RuleId, UnixMillis};
+
+use super::overridden_rules::Families;
+use super::record::ClientId;
 
 /// The most log entries that one batch covers.
 const BATCH_ENTRIES_MAX: usize = 64;

@@ -9,12 +9,13 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
+
 use super::meter::{Meter, MeteredPeriod};
 use super::record::{ClientId, Profile, TierHistory};
 use super::table::LOCAL;
 use super::{Clients, family_name};
 use crate::decide::{Charge, Decision, Reservation};
-use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
 
 /// The tier and the limit of the last request in a meter row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

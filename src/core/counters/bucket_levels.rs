@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use weir_rules::{SyncMode, UnixMillis};
+
 use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::pool::PoolKey;
 use crate::table::CounterTable;
 use crate::table::register::Registers;
-use weir_rules::{SyncMode, UnixMillis};
 
 impl<'a> Registers<'a> {
     pub(crate) fn of_pool(
@@ -48,11 +49,11 @@ impl<'a> Registers<'a> {
 mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
+    use weir_rules::{KeyHash, RuleId};
 
     use super::*;
     use crate::counters::Counters;
     use crate::table::register::Level;
-    use weir_rules::{KeyHash, RuleId};
 
     /// Five seconds before a window of the shortest class begins.
     const START: UnixMillis = UnixMillis(1_800_000_000_000 - 5_000);

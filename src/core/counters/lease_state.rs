@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use weir_rules::{SyncMode, UnixMillis};
+
 use super::Counters;
 use crate::lease::window::participants::Lead;
-use crate::lease::window::size;
-use crate::lease::window::size::Lease;
+use crate::lease::window::size::{self, Lease};
 use crate::table::{RowRef, RowView};
-use weir_rules::{SyncMode, UnixMillis};
 
 /// A row in gossip mode at one moment.
 pub(crate) struct LeasedRow {

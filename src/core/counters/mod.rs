@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use crate::clients::ClientStore;
 use crate::decide::WaitingRoom;
-use crate::lease::peers::heartbeat::Pulse;
+use crate::gossip::heartbeat::Pulse;
 use crate::lease::pool::Pools;
 use crate::table::CounterTable;
 

@@ -1,10 +1,11 @@
 //! The released methods of [`Counters`] that only concern its table. They are documented at the table's methods of the
 //! same names, which are private.
 
+use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
+
 use super::Counters;
 use crate::bounded::share_source::Shares;
 use crate::table::{CapacityLosses, CounterStats, Policy, RowRef, RowView, Short, TableFull};
-use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 macro_rules! forward_to_table {
     ($($(#[$attr:meta])* fn $name:ident $(<$life:lifetime>)? ($($arg:ident: $type:ty),*) $(-> $out:ty)?;)*) => {

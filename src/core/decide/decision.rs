@@ -1,9 +1,10 @@
 //! The input and the result of a decision.
 
-use crate::table::RowRef;
-use crate::table::tokens::Short;
 use smallvec::SmallVec;
 use weir_rules::{Hits, KeyHash, Period, UnixMillis, Window};
+
+use crate::table::RowRef;
+use crate::table::tokens::Short;
 
 /// One rule to charge for a request, and whom.
 #[derive(Clone, Copy, Debug)]

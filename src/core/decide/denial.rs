@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis, Window};
+
 use super::decision::{Decision, DenialReason, Due, Outcome, WindowState};
 use super::window_check::{Step, Stop, Terms, seconds_until};
 use crate::counters::Counters;
-use crate::table::sliding::{Counted, Usage};
+use crate::table::RowRef;
+use crate::table::sliding::{self, Counted, Usage};
 use crate::table::storage::slot::Counts;
 use crate::table::tokens::Short;
-use crate::table::{RowRef, sliding};
-use smallvec::SmallVec;
-use weir_rules::{SyncMode, UnixMillis, Window};
 
 /// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
 /// nodes hold the tokens.

@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
+
 use super::decision::{Charge, WindowState};
 use super::window_check::Step;
 use crate::counters::Counters;
 use crate::lease::pool::PoolRef;
-use smallvec::SmallVec;
-use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
 
 /// The hits that a request holds until its response is known.
 ///

@@ -30,10 +30,11 @@ pub enum ResetError {
 
 #[cfg(test)]
 mod tests {
+    use weir_rules::{Hits, KeyHash, RowKey, Rule, RuleId, Significance, SyncMode, UnixMillis};
+
     use super::*;
     use crate::decide::decision::{Charge, Outcome};
     use crate::decide::limiter::Limiter;
-    use weir_rules::{Hits, KeyHash, RowKey, Rule, RuleId, Significance, SyncMode, UnixMillis};
 
     const CLIENT: KeyHash = KeyHash(0x1234_5678_9abc_def0_1234_5678_9abc_def0);
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);

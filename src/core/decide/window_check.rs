@@ -1,16 +1,17 @@
 //! One window asked for one charge: the steps that a decision is made of.
 
+use smallvec::SmallVec;
+use weir_rules::{KeyHash, Limit, Overflow, RowKey, SyncMode, UnixMillis, Window};
+
 use super::decision::{Charge, WindowState};
 use super::rules::window::WindowEntry;
 use crate::clients::ClientId;
 use crate::counters::Counters;
 use crate::lease::window::participants::Lead;
 use crate::table::capacity_loss::CapacityLoss;
-use crate::table::sliding::Usage;
+use crate::table::sliding::{self, Usage};
 use crate::table::storage::slot::{Ask, Counts, OWN_MAX, Offer, Taking};
-use crate::table::{Refusal, RowRef, sliding};
-use smallvec::SmallVec;
-use weir_rules::{KeyHash, Limit, Overflow, RowKey, SyncMode, UnixMillis, Window};
+use crate::table::{Refusal, RowRef};
 
 /// Times that a group may be closed under a decision whose clock is behind before it starts over.
 const TURNS_MAX: u32 = 16;

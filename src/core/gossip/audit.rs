@@ -9,9 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
+
 use crate::table::RowView;
 use crate::table::schedule::Policy;
-use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis, Window};
 
 /// Most keys that are remembered for having been over their limit, and for how long after their window.
 const WORST_MAX: usize = 32;
@@ -211,12 +212,13 @@ impl Excess {
 mod tests {
     use std::net::SocketAddr;
 
+    use weir_rules::{Hits, Now, RowKey, Rule, Significance};
+
     use super::super::ReplicationConfig;
     use super::*;
     use crate::decide::{Charge, Limiter};
     use crate::gossip::replication::Replication;
     use crate::replica::{Generation, ReplicaId};
-    use weir_rules::{Hits, Now, RowKey, Rule, Significance};
 
     const LOCAL: Policy = Policy {
         limit: 5,

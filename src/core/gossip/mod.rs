@@ -10,6 +10,7 @@
 //! - `repair`: anti-entropy.
 //! - `send`, [`codec`]: outgoing frames, and the wire format.
 //! - `snapshot`: the rows that survive a restart.
+//! - `heartbeat`: the timestamp by which request threads detect a pause of the process.
 //! - `clock_steps`: steps of the wall clock.
 //! - `audit`: admitted hits of finished windows, compared with their limits.
 //! - `confirmations`: answers to nodes of version 0.2.
@@ -20,6 +21,7 @@ pub(crate) mod clock_steps;
 pub mod codec;
 mod config;
 mod confirmations;
+pub(crate) mod heartbeat;
 pub(crate) mod log;
 pub(crate) mod push;
 mod repair;
@@ -34,6 +36,7 @@ pub use self::codec::FrameError;
 pub use self::config::ReplicationConfig;
 pub use self::status::{Claim, Kept, PeerStatus, ReplicationStats};
 pub use clock_steps::TimeNotice;
+pub use heartbeat::Pulse;
 pub use replication::Replication;
 pub use send::outbox::Transmit;
 pub use snapshot::sort_kept;

@@ -7,12 +7,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use weir_rules::{RuleId, UnixMillis};
+
 use super::codec::DeltaRow;
 use super::log::version_log::OriginIndex;
 use super::status::Parts;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
-use weir_rules::{RuleId, UnixMillis};
 
 /// So long after the start, whoever else holds a row has said so, and the rest is this node's to tell.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
@@ -115,12 +116,13 @@ mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
+    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, Significance, SyncMode};
+
     use super::*;
     use crate::decide::{Charge, Limiter, Outcome};
     use crate::gossip::config::ReplicationConfig;
     use crate::gossip::replication::Replication;
     use crate::replica::Generation;
-    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, Significance, SyncMode};
 
     const NOON: UnixMillis = UnixMillis(1_767_614_400_000);
     const HOUR: Duration = Duration::from_secs(3_600);

@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use weir_rules::Now;
+
 use super::codec::Version;
 use super::log::replica_logs::HeldLogs;
 use super::log::version_log::OriginIndex;
@@ -12,7 +14,6 @@ use crate::bounded::transfer::Transfers;
 use crate::counters::Counters;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
-use weir_rules::Now;
 
 /// What one peer looks like from here.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,12 +3,13 @@
 //! A ledger is valid only while its node is the one arbiter of the key. A node therefore drops the ledgers of the keys that
 //! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
 
+use weir_rules::Now;
+
 use super::peers::stall::{GossipStatus, Reaction};
 use crate::gossip::codec::Condition;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;
 use crate::lease::{Leases, Support};
-use weir_rules::Now;
 
 impl Leases {
     /// The gossip thread has read its socket, or a part of it.

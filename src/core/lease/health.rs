@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
+
 use super::Leases;
 use super::peers::link::Link;
 use crate::counters::Counters;
 use crate::gossip::codec::Condition;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origins;
-use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
 
 /// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.
 const REPORTED_AFTER: Duration = Duration::from_secs(5);
@@ -57,10 +58,10 @@ pub struct LeaseHealth {
     pub requests: u64,
     /// Recalls sent as an arbiter since the start.
     pub recalls: u64,
-    pub(super) stalls: u64,
-    pub(super) last_stall: Option<UnixMillis>,
-    pub(super) lags: u64,
-    pub(super) last_lag: Option<UnixMillis>,
+    pub(crate) stalls: u64,
+    pub(crate) last_stall: Option<UnixMillis>,
+    pub(crate) lags: u64,
+    pub(crate) last_lag: Option<UnixMillis>,
     last_takeover: Option<(UnixMillis, LeaseIncident)>,
 }
 
@@ -96,7 +97,7 @@ impl LeaseHealth {
 
 impl Leases {
     /// Records that `peer` has become a suspect. A peer that has stated a lag reports itself, or is leaving.
-    pub(super) fn note_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
+    pub(crate) fn note_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
         let is_explained = self.peers.is_lagging()
             || self
                 .peers

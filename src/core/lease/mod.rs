@@ -24,23 +24,24 @@ pub(crate) mod window;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use weir_rules::{Now, RowKey};
+
+use crate::counters::Counters;
 use crate::gossip::codec::{Condition, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;
 use crate::gossip::send::outbox::Outbox;
 use crate::replica::ReplicaId;
-use crate::table::{Counters, RowRef, RowView};
+use crate::table::{RowRef, RowView};
 use peers::arbiters::Arbiters;
 use peers::peer_set::Peers;
 use peers::stall::StallDetector;
 use pool::PoolKey;
 use pool::arbiter::PoolLeases;
-use weir_rules::{Now, RowKey};
 use window::WindowLeases;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
-pub use peers::heartbeat::Pulse;
 pub use pool::Permit;
 pub use window::participants::Lead;
 

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 /// See the module. Iteration is in key order or has no effect on the outcome, so simulations repeat.
-pub(super) struct Table<K, V> {
+pub(crate) struct Table<K, V> {
     entries: HashMap<K, Box<Tracked<V>>>,
     timers: BTreeSet<(Duration, K)>,
     /// Every key once, with a time at or before its last use.
@@ -29,20 +29,20 @@ impl<K, V> Default for Table<K, V> {
 }
 
 impl<K: Copy + Ord + Hash, V> Table<K, V> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    pub(super) fn get(&self, key: &K) -> Option<&V> {
+    pub(crate) fn get(&self, key: &K) -> Option<&V> {
         self.entries.get(key).map(|tracked| &tracked.value)
     }
 
-    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.entries.get_mut(key).map(|tracked| &mut tracked.value)
     }
 
     /// Returns the value of `key`, creating it if necessary, and marks it as used.
-    pub(super) fn touch(&mut self, key: K, now: Duration, create: impl FnOnce() -> V) -> &mut V {
+    pub(crate) fn touch(&mut self, key: K, now: Duration, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
             self.by_age.push_back((now, key));
             Box::new(Tracked {
@@ -56,7 +56,7 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
     }
 
     /// Returns the value of `key`, creating it if necessary. It stays until [`Table::remove`], however idle.
-    pub(super) fn get_or_insert(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
+    pub(crate) fn get_or_insert(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
             Box::new(Tracked {
                 value: create(),
@@ -68,33 +68,33 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
     }
 
     /// Removes an entry of [`Table::get_or_insert`].
-    pub(super) fn remove(&mut self, key: &K) {
+    pub(crate) fn remove(&mut self, key: &K) {
         self.set_timer(*key, None);
         self.entries.remove(key);
     }
 
     /// Removes the entries whose keys are not to be kept.
-    pub(super) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
+    pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
         self.entries.retain(|key, _| keep(key));
         self.timers.retain(|(_, key)| keep(key));
         self.by_age.retain(|(_, key)| keep(key));
     }
 
-    pub(super) fn keys(&self) -> Vec<K> {
+    pub(crate) fn keys(&self) -> Vec<K> {
         let mut keys: Vec<_> = self.entries.keys().copied().collect();
         keys.sort_unstable();
         keys
     }
 
-    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.entries.values_mut().map(|tracked| &mut tracked.value)
     }
 
-    pub(super) fn timer(&self, key: &K) -> Option<Duration> {
+    pub(crate) fn timer(&self, key: &K) -> Option<Duration> {
         self.entries.get(key)?.timer
     }
 
-    pub(super) fn set_timer(&mut self, key: K, at: Option<Duration>) {
+    pub(crate) fn set_timer(&mut self, key: K, at: Option<Duration>) {
         let Some(tracked) = self.entries.get_mut(&key).filter(|tracked| tracked.timer != at) else {
             return;
         };
@@ -104,16 +104,16 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
         self.timers.extend(at.map(|at| (at, key)));
     }
 
-    pub(super) fn has_timers(&self) -> bool {
+    pub(crate) fn has_timers(&self) -> bool {
         !self.timers.is_empty()
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Duration> {
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.timers.first().map(|(at, _)| *at)
     }
 
     /// Returns the keys whose timers expire by `until`.
-    pub(super) fn due(&self, until: Duration) -> Vec<K> {
+    pub(crate) fn due(&self, until: Duration) -> Vec<K> {
         self.timers
             .iter()
             .take_while(|(at, _)| *at <= until)
@@ -122,7 +122,7 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
     }
 
     /// Removes and returns an entry that has no timer and was last used before `cutoff`.
-    pub(super) fn pop_idle(&mut self, cutoff: Duration) -> Option<(K, V)> {
+    pub(crate) fn pop_idle(&mut self, cutoff: Duration) -> Option<(K, V)> {
         loop {
             let (_, key) = self.by_age.pop_front_if(|(at, _)| *at < cutoff)?;
             let tracked = self.entries.get(&key)?;

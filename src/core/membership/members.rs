@@ -8,13 +8,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
+
 use super::limit_changes::LimitChanges;
 use super::mode::{Announcement, ModeVersion};
-use crate::bounded::EstateRecord;
-use crate::bounded::RosterRecord;
-use crate::bounded::Sight;
+use crate::bounded::{EstateRecord, RosterRecord, Sight};
 use crate::replica::{NodeId, ReplicaId};
-use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 
 /// How long a node that vanished still counts as sharing the limits: longer than a restart, so that the
 /// divisor of significance does not jump with every flap.

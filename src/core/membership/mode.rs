@@ -8,9 +8,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use weir_rules::{SyncMode, UnixMillis};
+
 use crate::bounded::AnnouncedMode;
 use crate::decide::Limiter;
-use weir_rules::{SyncMode, UnixMillis};
 
 /// How long before a switch that involves bounded mode every node has to have heard of it, or windows that
 /// start soon after have no shares: fifty rounds of membership at its default pace.

@@ -6,6 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use weir_rules::{Companion, Hits, KeyHash, RuleId, SyncMode, UnixMillis, Window};
+
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
 use super::companions::CompanionUse;
 use super::policies::Policies;
@@ -15,7 +17,6 @@ use super::storage::group::{Claim, Group};
 use super::storage::slot::{Ask, Counts, Offer, Taking};
 use super::tokens::{FirstShare, Rights};
 use super::view::{CounterStats, RowRef, RowWatcher};
-use weir_rules::{Companion, Hits, KeyHash, RuleId, SyncMode, UnixMillis, Window};
 
 /// The rows of all counters of a node. Opaque outside this crate.
 pub struct CounterTable {

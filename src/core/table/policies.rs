@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::schedule::{Policy, Role, Schedule};
 use arc_swap::ArcSwap;
 use smallvec::SmallVec;
 use weir_rules::{Companion, Period, RuleId, UnixMillis, Window};
+
+use super::schedule::{Policy, Role, Schedule};
 
 /// By the (rule, period) that they are for.
 type Schedules = HashMap<RuleId, Schedule>;

@@ -7,9 +7,10 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use weir_rules::{Companion, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
+
 use super::counter_table::CounterTable;
 use super::storage::register_format::{Class, EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, level_time};
-use weir_rules::{Companion, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 /// The bans of one rule in one window take at most this part of the counter table.
 const BANS_TABLE_PART: u32 = 8;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
+
 use super::counter_table::{ATTEMPTS_MAX, CounterTable};
 use super::rows::{Reading, Refusal};
 use super::storage::group::{Claim, Group};
 use super::view::{RowRef, RowView, TableFull};
 use crate::lease::window::size::Lease;
-use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 impl CounterTable {
     /// The next row whose own count changed since it was last taken; each changed row is handed out once.

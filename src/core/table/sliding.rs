@@ -5,11 +5,12 @@
 //! most (1 + s)·L in any interval of s periods (s ≤ 1), and never denies a client whose requests of cost c are at
 //! least c/L periods apart, if c divides L. The functions are pure; the table supplies their inputs.
 
+use weir_rules::{KeyHash, RowKey, SyncMode, UnixMillis, Window};
+
 use super::counter_table::CounterTable;
 use super::storage::group::Group;
 use super::storage::slot::LAST_HIT_MAX;
 use super::view::{RowRef, RowView};
-use weir_rules::{KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
 /// The hits that one window counted for a key.
 #[derive(Clone, Copy, Debug, Default)]

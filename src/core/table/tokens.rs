@@ -6,12 +6,13 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::counter_table::CounterTable;
-use super::view::{RowRef, RowView};
-use crate::bounded::share_source::{NoShares, Shares};
 use arc_swap::ArcSwap;
 use crossbeam_queue::ArrayQueue;
 use weir_rules::{KeyHash, UnixMillis, Window};
+
+use super::counter_table::CounterTable;
+use super::view::{RowRef, RowView};
+use crate::bounded::share_source::{NoShares, Shares};
 
 /// A row that holds too few rights for a request, while the limit is not known to be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

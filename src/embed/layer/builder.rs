@@ -4,15 +4,16 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::RateLimitLayer;
-use super::charges::{Charger, Extractor, KeySource, LayerRule};
-use crate::node::Node;
-use crate::{Error, RateLimiter};
 use http::header::HOST;
 use http::request::Parts;
 use ipnet::IpNet;
 use weir_config::ClientIpHeader;
 use weir_core::{CountBy, Missing, Who};
+
+use super::RateLimitLayer;
+use super::charges::{Charger, Extractor, KeySource, LayerRule};
+use crate::node::Node;
+use crate::{Error, RateLimiter};
 
 /// Configures a [`RateLimitLayer`]. Created by [`RateLimiter::layer_builder`].
 #[must_use]

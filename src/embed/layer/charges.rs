@@ -3,9 +3,9 @@
 use std::cell::LazyCell;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
-use crate::rule::KeyedRule;
 use http::HeaderName;
 use http::request::Parts;
 use ipnet::IpNet;
@@ -15,6 +15,8 @@ use weir_config::request::client_ip::{client_ip, hops, is_trusted};
 use weir_core::decide::{Charge, Limiter, Networks};
 use weir_core::{Hits, KeyHash, Missing, Rule};
 use weir_telemetry::clock::wall_clock;
+
+use crate::rule::KeyedRule;
 
 pub(super) type Charges = SmallVec<[Charge; 2]>;
 pub(super) type Extractor<T> = Box<dyn Fn(&Parts) -> T + Send + Sync>;

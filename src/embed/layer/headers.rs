@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::charges::LayerRule;
-use crate::node::Node;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_core::HeaderSettings;
-use weir_core::decide::headers::FieldSink;
-use weir_core::decide::{Decision, HeaderNames, headers};
+use weir_core::decide::headers::{self, FieldSink};
+use weir_core::decide::{Decision, HeaderNames};
+
+use super::charges::LayerRule;
+use crate::node::Node;
 
 /// The header names of the rules, and the values that are the same in every response.
 pub(super) struct Headers {

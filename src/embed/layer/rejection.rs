@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::Decision;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{Response, StatusCode};
 use weir_core::{DeniedAnswer, Rule};
 use weir_node::http::grpc;
 use weir_node::http::retry_hint::retry_hint;
+
+use crate::Decision;
 
 /// A request that a layer rejects. It is the argument of the handler of
 /// [`RateLimitLayer::on_rejection`](super::RateLimitLayer::on_rejection).

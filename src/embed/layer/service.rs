@@ -6,18 +6,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use super::charges::{Charger, NoKey};
-use super::headers::Headers;
-use super::rejection::{EmptyBody, Handler, Rejection};
-use crate::Decision;
-use crate::node::{Attempt, Node, Verdict};
 use http::request::Parts;
 use http::{Request, Response, StatusCode};
 use pin_project_lite::pin_project;
 use tower_layer::Layer;
 use tower_service::Service;
-use weir_core::decide;
-use weir_core::decide::Charge;
+use weir_core::decide::{self, Charge};
+
+use super::charges::{Charger, NoKey};
+use super::headers::Headers;
+use super::rejection::{EmptyBody, Handler, Rejection};
+use crate::Decision;
+use crate::node::{Attempt, Node, Verdict};
 
 /// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
 /// [`LayerBuilder`](super::LayerBuilder).

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-
-use crate::compare::{Contestant, Fault, Pattern};
 use weir_core::{CountBy, LimitKind, Period, WindowLimit};
 use weir_sim::exact::UPSTREAM_DELAY;
+
+use crate::compare::{Contestant, Fault, Pattern};
 
 /// Flags of `weir compare`.
 #[derive(Clone, Debug, Args)]

@@ -1,16 +1,18 @@
 //! Runs `weir compare`: measures each mode in turn, restores the mode of a running cluster, and prints the result.
 
+use std::fs;
+use std::io::{self, Write as _};
+
+use anyhow::Context as _;
+use weir_client::sync_mode;
+
 use crate::compare::args::CompareArgs;
-use crate::compare::measurement::ContestantResult;
+use crate::compare::measurement::{self, ContestantResult};
 use crate::compare::progress::ProgressLine;
+use crate::compare::report;
 use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{check, contestants, ineffective_flags};
-use crate::compare::{measurement, report};
 use crate::local_cluster::interruption;
-use anyhow::Context as _;
-use std::io::Write as _;
-use std::{fs, io};
-use weir_client::sync_mode;
 
 /// Compares, and prints the result. All processes that it started are gone when this returns.
 ///

@@ -1,10 +1,11 @@
 //! Samples the gossip bytes and datagrams that the nodes send, from their metrics.
 
-use crate::local_cluster::Node;
 use std::time::Duration;
-use weir_client::http::clients_for;
 
 use tokio::time::{Instant, sleep_until};
+use weir_client::http::clients_for;
+
+use crate::local_cluster::Node;
 
 /// How often it is read.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -5,12 +5,8 @@
     reason = "requests are sent and timed by a real clock"
 )]
 
-use super::plan::Arrival;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use weir_client::http::{Client, Response, is_connection_refused};
-use weir_core::{CountBy, Period, UnixMillis};
-use weir_telemetry::clock::wall_clock;
 
 use bytes::Bytes;
 use http::header::{COOKIE, HeaderMap, HeaderValue};
@@ -18,6 +14,11 @@ use http::{Method, StatusCode};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
+use weir_client::http::{Client, Response, is_connection_refused};
+use weir_core::{CountBy, Period, UnixMillis};
+use weir_telemetry::clock::wall_clock;
+
+use super::plan::Arrival;
 
 /// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
 pub(crate) use crate::echo::CLIENT_HEADER;

@@ -2,9 +2,19 @@
 
 #![expect(clippy::disallowed_methods, reason = "a run begins with a real window")]
 
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use serde::Serialize;
+use tokio::time::{Instant, sleep_until};
+use weir_client::sync_mode;
+use weir_core::{SyncMode, UnixMillis};
+use weir_sim::exact::ExactLimiter;
+use weir_telemetry::clock::wall_clock;
+
 use super::args::CompareArgs;
-use super::fault::Fault;
-use super::gossip_traffic::Sample;
+use super::fault::{self, Fault};
+use super::gossip_traffic::{self, Sample};
 use super::load_generator::{Exchange, ExchangeOutcome, Nodes};
 use super::plan::{Arrival, Contestant, Pattern, Traffic, counted, first_window};
 use super::probes::{Latencies, convergence, latencies};
@@ -12,17 +22,7 @@ use super::progress::ProgressLine;
 use super::relay::{Carried, Relay};
 use super::statistics::{Percentiles, WindowTally};
 use super::testbed::Stage;
-use super::{fault, gossip_traffic};
 use crate::local_cluster::{Processes, Upstream};
-use std::time::Duration;
-use weir_client::sync_mode;
-use weir_core::{SyncMode, UnixMillis};
-use weir_sim::exact::ExactLimiter;
-use weir_telemetry::clock::wall_clock;
-
-use anyhow::{Context as _, bail, ensure};
-use serde::Serialize;
-use tokio::time::{Instant, sleep_until};
 
 /// Before the first window that counts, to connect in.
 const CONNECTING: Duration = Duration::from_millis(300);

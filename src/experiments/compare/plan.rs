@@ -4,10 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use rand::distr::{Distribution as _, weighted::WeightedIndex};
-use rand::{SeedableRng as _, rngs::StdRng};
+use rand::SeedableRng as _;
+use rand::distr::Distribution as _;
+use rand::distr::weighted::WeightedIndex;
+use rand::rngs::StdRng;
 use serde::{Serialize, Serializer};
-
 use weir_core::{Period, RuleError, SyncMode, UnixMillis, Window};
 
 /// What is left free at the end of each window, so that the last request is decided in the window that it was sent in.

@@ -2,17 +2,18 @@
 
 #![expect(clippy::disallowed_methods, reason = "answers are timed by a real clock")]
 
-use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::Node;
 use std::time::Duration;
-use weir_client::http::{Client, clients_for};
-use weir_core::{Period, Window};
-use weir_telemetry::clock::wall_clock;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::time::{Instant, sleep};
+use weir_client::http::{Client, clients_for};
+use weir_core::{Period, Window};
+use weir_telemetry::clock::wall_clock;
+
+use crate::echo::CLIENT_HEADER;
+use crate::local_cluster::Node;
 
 /// Pairs of requests, with the limit and without, of which the first warm up connections and caches. A slow machine takes
 /// longer to do the fewest.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-
-use super::load_generator::{Exchange, ExchangeOutcome};
 use weir_core::{UnixMillis, Window};
 use weir_sim::exact::ExactLimiter;
+
+use super::load_generator::{Exchange, ExchangeOutcome};
 
 /// What was offered and admitted in the windows that count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]

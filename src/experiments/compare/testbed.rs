@@ -1,5 +1,10 @@
 //! Starts the processes for one mode: an upstream, the nodes, and a relay if there are network faults.
 
+use std::fmt::Write as _;
+
+use anyhow::Context as _;
+use weir_core::SyncMode;
+
 use super::args::CompareArgs;
 use super::fault;
 use super::plan::Contestant;
@@ -7,10 +12,6 @@ use super::probes::{NEAR, NEAR_LIMIT};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
-use std::fmt::Write as _;
-use weir_core::SyncMode;
-
-use anyhow::Context as _;
 
 /// Everything that was started for one contestant. Dropping it ends all of it.
 #[derive(Default)]

@@ -1,14 +1,16 @@
 //! Selects the modes to measure, and rejects or warns about flags that cannot work together.
 
-use super::plan::{Contestant, Pattern};
-use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
-use crate::compare::{fault, load_generator};
-use anyhow::{Context as _, ensure};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
 use weir_core::SyncMode;
 use weir_sim::exact;
+
+use super::plan::{Contestant, Pattern};
+use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
+use crate::compare::{fault, load_generator};
 
 /// Longest window: each run waits for one to begin, in bounded mode for two.
 const WINDOW_MAX: Duration = Duration::from_secs(60);

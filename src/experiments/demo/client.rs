@@ -1,14 +1,13 @@
 //! The demo's client, which sends its requests sequentially or all at once.
 
-use crate::local_cluster::Node;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::task::JoinSet;
-use weir_client::http::clients_for;
+use weir_client::http::{Client, Response, clients_for};
 
 use crate::echo::CLIENT_HEADER;
-use weir_client::http::{Client, Response};
+use crate::local_cluster::Node;
 
 /// What the names of Kong's headers begin with; the window's name follows.
 const REMAINING: &str = "x-ratelimit-remaining-";

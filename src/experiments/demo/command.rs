@@ -1,17 +1,18 @@
 //! Runs `weir demo`: validates the limit, starts the cluster, and runs each scenario within one window.
 
+use std::io::{self, Stdout};
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use http::StatusCode;
+use weir_core::SyncMode;
+use weir_telemetry::clock::wall_clock;
+
 use crate::args::DemoArgs;
 use crate::demo::client::{NodeAnswer, RoundRobin};
 use crate::demo::report::{ModeResult, Report};
 use crate::demo::scenario::{MODES, Pattern, Scene, config};
 use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
-use anyhow::{bail, ensure};
-use http::StatusCode;
-use std::io;
-use std::io::Stdout;
-use std::time::Duration;
-use weir_core::SyncMode;
-use weir_telemetry::clock::wall_clock;
 
 /// Longest the demo takes, whatever happens.
 const TIME_MAX: Duration = Duration::from_secs(45);

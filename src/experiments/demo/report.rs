@@ -1,13 +1,14 @@
 //! Prints each response of the demo as it arrives, and the result of every mode.
 
-use super::client::NodeAnswer;
-use super::scenario::{Pattern, Scene};
-use crate::local_cluster::{Cluster, Upstream};
 use std::io::{self, Write};
-use weir_core::SyncMode;
 
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
+use weir_core::SyncMode;
+
+use super::client::NodeAnswer;
+use super::scenario::{Pattern, Scene};
+use crate::local_cluster::{Cluster, Upstream};
 
 /// The result of one mode.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -1,11 +1,12 @@
 //! The demo's scenarios, one for each sync mode and traffic pattern, and the configuration that serves all of them on one cluster.
 
-use crate::echo::CLIENT_HEADER;
 use std::fmt::Write as _;
 use std::time::Duration;
-use weir_core::{Limit, Period, SyncMode, UnixMillis, WindowLimit};
 
 use serde::Serialize;
+use weir_core::{Limit, Period, SyncMode, UnixMillis, WindowLimit};
+
+use crate::echo::CLIENT_HEADER;
 
 /// The modes, in the order in which they are shown.
 pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];
@@ -129,8 +130,9 @@ pub(super) fn config(scenes: &[Scene], upstream: &str, nodes: u16) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_config::Config;
+
+    use super::*;
 
     fn scene(mode: SyncMode, pattern: Pattern, nodes: u16, limit: &str) -> Scene {
         Scene::new(mode, pattern, nodes, limit.parse().unwrap())

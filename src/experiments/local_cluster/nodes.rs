@@ -11,7 +11,6 @@ use anyhow::{Context as _, bail};
 use http::StatusCode;
 use serde_json::Value;
 use tempfile::NamedTempFile;
-
 use weir_client::http::Client;
 
 use super::process::Processes;

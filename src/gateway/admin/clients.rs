@@ -3,9 +3,6 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use super::client_names;
-use super::node::Observed;
-use super::snapshots::unsaved;
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
 use weir_admin::{ClientAdmin, Completeness, Node as _, Refused, Selection};
@@ -15,6 +12,10 @@ use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
 use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
 use weir_ratelimit_service::{Clients, NoClient};
+
+use super::client_names;
+use super::node::Observed;
+use super::snapshots::unsaved;
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);

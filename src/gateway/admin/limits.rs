@@ -1,12 +1,13 @@
 //! The rules as the admin API shows and changes them.
 
-use super::node::Observed;
-use super::unavailable;
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_config::{Config, nearest};
 use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
+
+use super::node::Observed;
+use super::unavailable;
 
 impl Observed {
     /// Every rule in force, and changes that wait for one of their name.

@@ -1,9 +1,9 @@
 //! Copies the counters of the proxy, the rate limit service and the cluster into the [`Metrics`] of a scrape.
 
 use std::collections::BTreeMap;
-use weir_admin::metrics;
+
 use weir_admin::metrics::{
-    DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, WaitReading,
+    self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, WaitReading,
 };
 use weir_cluster::{ClusterStatus, NameStatus};
 use weir_core::decide::Limiter;

@@ -6,24 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::limit_metrics::Standing;
-use super::metrics::{read_cluster, read_proxy, read_rules, read_service};
-use super::occupancy_metrics::Occupancy;
-use super::unavailable;
-use crate::config::reload_stats::ReloadCounts;
-use crate::kubernetes::SeenObjects;
-use crate::signing_keys::KeyWait;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
-use weir_admin;
 use weir_admin::metrics::{Metrics, Scrape};
 use weir_admin::status::Insight;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
-use weir_admin::{ClientAdmin, LimitsChange, Node, Refused};
+use weir_admin::{self, ClientAdmin, LimitsChange, Node, Refused};
 use weir_cluster::snapshot::Keeper;
 use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
 use weir_config::Config;
@@ -33,12 +25,20 @@ use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
 use weir_node::memory::deferred_drop::Heavy;
-use weir_node::peers::incarnation;
-use weir_node::{CapacityReading, LeaseReading, Monitor, peers};
+use weir_node::peers::{self, incarnation};
+use weir_node::{CapacityReading, LeaseReading, Monitor};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
+
+use super::limit_metrics::Standing;
+use super::metrics::{read_cluster, read_proxy, read_rules, read_service};
+use super::occupancy_metrics::Occupancy;
+use super::unavailable;
+use crate::config::reload_stats::ReloadCounts;
+use crate::kubernetes::SeenObjects;
+use crate::signing_keys::KeyWait;
 
 /// A change of readiness is published within this time.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);

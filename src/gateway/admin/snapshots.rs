@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
-
-use super::node::Observed;
 use weir_admin::Refused;
 use weir_cluster::snapshot::Keeper;
 use weir_telemetry::clock::wall_clock;
+
+use super::node::Observed;
 
 /// Longest wait for the last one: a million counts take a second, and whoever stops a node gives it some ten.
 const LAST_MAX: Duration = Duration::from_secs(5);

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::node::Observed;
-use crate::kubernetes::SeenObjects;
 use weir_admin::Completeness;
 use weir_core::clients::family_id;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, Window};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::{Problem, listed};
+
+use super::node::Observed;
+use crate::kubernetes::SeenObjects;
 
 /// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+
 use weir_config::Config;
 use weir_node::memory::deferred_drop::Heavy;
 

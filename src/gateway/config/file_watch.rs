@@ -9,7 +9,6 @@ use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
-
 use weir_config::CONSUMERS_FILE_BYTES_MAX;
 
 /// Some files as they were at one moment: the SHA-256 of each, `None` where it could not be read.

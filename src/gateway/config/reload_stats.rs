@@ -1,6 +1,7 @@
 //! The outcomes of reloads, for metrics and problems.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_core::UnixMillis;

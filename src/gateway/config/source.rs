@@ -1,8 +1,10 @@
 //! The function that loads the configuration of a node, and the file that it reads.
 
-use crate::config::file_watch::Look;
 use std::sync::Arc;
+
 use weir_config::{Config, ConfigErrors};
+
+use crate::config::file_watch::Look;
 
 /// Reads the configuration again. May block.
 pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;

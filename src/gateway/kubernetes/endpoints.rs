@@ -7,7 +7,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
-
 use weir_config::Config;
 use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;

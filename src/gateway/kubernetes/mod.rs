@@ -16,12 +16,8 @@ mod reload_failures;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use self::endpoints::Addresses;
-use self::reload_failures::Obstacles;
-use crate::config::source::Load;
 use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
-use options::options;
 use tokio::sync::{Notify, watch};
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
@@ -33,6 +29,11 @@ use weir_kubernetes::{Answer, Objects, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
+
+use crate::config::source::Load;
+use endpoints::Addresses;
+use options::options;
+use reload_failures::Obstacles;
 
 /// What is known of the objects.
 pub(super) struct ClusterObjects {

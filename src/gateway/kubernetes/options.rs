@@ -1,7 +1,8 @@
 //! Derives the options of the Kubernetes translation from the node's own configuration.
 
-use serde_json::{Map, json};
 use std::collections::BTreeSet;
+
+use serde_json::{Map, json};
 use weir_config::Config;
 use weir_config::request::path::EscapedSlashes;
 use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};

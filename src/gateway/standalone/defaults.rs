@@ -3,12 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use super::peer_service::Search;
-use super::pod::Pod;
 use sha2::{Digest as _, Sha256};
 use weir_cluster::snapshot::Place;
 use weir_config::Config;
 use weir_ratelimit_service::standalone::{Environment, Sockets};
+
+use super::peer_service::Search;
+use super::pod::Pod;
 
 /// The longest cluster ID.
 const ID_BYTES_MAX: usize = 64;

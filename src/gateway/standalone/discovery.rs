@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::peer_service;
-use super::peer_service::Search;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weir_cluster::ClusterHandle;
 use weir_ratelimit_service::standalone::{PeerList, Problem, Standalone};
 use weir_telemetry::problem::Problem::PeerServiceNotFound;
+
+use super::peer_service::{self, Search};
 
 /// Calls before the start. While the image is first rolled out, most of them reach the old container.
 const FIRST_CALLS: usize = 16;

@@ -20,11 +20,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::source::Load;
-use crate::lifecycle::Attachment;
-use crate::lifecycle::{Ending, Gateway};
-use crate::signals::Hangups;
-use crate::signals::StopSignals;
 use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -33,6 +28,10 @@ use weir_cluster::crypto::keyring::GossipKey;
 use weir_config::Config;
 use weir_ratelimit_service::standalone::{Problem, Sockets, Standalone, Update};
 use weir_telemetry::problem::Urgency;
+
+use crate::config::source::Load;
+use crate::lifecycle::{Attachment, Ending, Gateway};
+use crate::signals::{Hangups, StopSignals};
 
 pub use defaults::Placement;
 

@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::admin::limit_metrics::Standing;
-use crate::admin::occupancy_metrics::Occupancy;
 use weir_admin::metrics::Metrics;
 use weir_controller::ApiserverMetrics;
 use weir_node::{CapacityReading, LeaseReading, Monitor};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::metrics::{Metric, MetricKind};
+
+use crate::admin::limit_metrics::Standing;
+use crate::admin::occupancy_metrics::Occupancy;
 
 const FILE: &str = "docs/metrics.md";
 const BEGIN: &str = "<!-- metrics -->\n";

@@ -6,7 +6,8 @@ mod metrics_page;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,12 +17,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
-
-use super::*;
 use weir_admin::views::{LimitsView, NodeState, PeersView, RosterView};
 use weir_auth::Consumer;
 use weir_client::http::{Client, request};
 use weir_config::{Config, Layer, Origin, Surroundings};
+
+use super::*;
 
 /// Longest wait for a condition; only a failure takes that long.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -31,10 +31,11 @@ use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 
+use system::System;
+
 pub use lookup::{Found, Guise, Patience, Target, Targets, Unresolved};
 pub use search::Resolver;
 pub use srv::look_up_targets;
-use system::System;
 
 /// Creates resolvers for the configured or the system's name servers, and follows changes of the system's files.
 #[derive(Debug)]

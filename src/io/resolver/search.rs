@@ -12,10 +12,9 @@ use hickory_resolver::config::{
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::Name;
 
-use super::Guise;
 use super::cache_bypass::Disguised;
 use super::system::{Dns, System};
-use super::{Patience, Unresolved};
+use super::{Guise, Patience, Unresolved};
 
 /// Queries one name server, over TCP if a response does not fit into a datagram.
 type Client = hickory_resolver::Resolver<Disguised>;

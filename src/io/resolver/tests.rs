@@ -7,6 +7,7 @@ use hickory_resolver::proto::rr::{RData, Record};
 use tokio::net::UdpSocket;
 
 use super::*;
+use Reply::{Address, Code, Silence};
 
 /// A server's reaction to a query.
 #[derive(Clone, Copy)]
@@ -16,8 +17,6 @@ enum Reply {
     Code(ResponseCode),
     Silence,
 }
-
-use Reply::{Address, Code, Silence};
 
 const PRIVATE: &str = "10.0.0.1";
 const PUBLIC: &str = "192.0.2.1";

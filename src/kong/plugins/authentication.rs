@@ -3,8 +3,7 @@
 use weir_config::document::Item;
 use weir_config::shown;
 
-use crate::consumers::groups;
-use crate::consumers::groups::barrier;
+use crate::consumers::groups::{self, barrier};
 use crate::input::{Notes, Record};
 use crate::model::{Model, Plugin};
 use crate::section::OptionalKeys as _;

@@ -1,9 +1,9 @@
 //! A converted configuration denies whatever Kong denies.
 
 use serde_json::json;
+use weir_config::PathMatch;
 
 use super::*;
-use weir_config::PathMatch;
 
 /// A file with one service `s`, which has `routes`, and with `rest`.
 fn file(routes: &str, rest: &str) -> String {

@@ -15,12 +15,11 @@ mod transformers;
 mod validation;
 
 use proptest::prelude::*;
-use rate_limiting::limits_beside;
-
 use weir_config::{Config, RouteAction, RouteConfig, Surroundings};
 use weir_rules::SyncMode;
 
 use super::*;
+use rate_limiting::limits_beside;
 
 const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
 const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
+use weir_auth::TokenKey;
 use weir_config::{Circumstances, ConfigErrors, Layer, SecretSources, Template};
 
 use super::*;
-use weir_auth::TokenKey;
 
 type Environment = BTreeMap<String, String>;
 

@@ -1,7 +1,8 @@
 //! Changes to requests by transformers and Lua functions.
 
-use super::*;
 use weir_config::PathChange;
+
+use super::*;
 
 fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
     let text = format!(

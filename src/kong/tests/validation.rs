@@ -1,7 +1,8 @@
 //! Invalid or ambiguous input is reported, and never reinterpreted.
 
-use super::*;
 use weir_config::Layer;
+
+use super::*;
 
 fn file(service: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, {service}}}]\n{rest}")

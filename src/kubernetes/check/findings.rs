@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::assumptions;
 use super::report::{CheckedObject, Verdict};
-use crate::ingress::NGINX_PREFIX;
-use crate::ingress::Review;
+use crate::ingress::{NGINX_PREFIX, Review};
 use crate::report::ADVISORY;
 use crate::resources::{Kind, Name, ObjectKey, Objects, invalid};
 use crate::translate::{Answer, Outcomes};

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use weir_config::ConfigError;
 use weir_config::document::Item;
-use weir_config::yaml;
+use weir_config::{ConfigError, yaml};
 use weir_kong::{LIMITING, WATCHING};
 
 use crate::options::Options;

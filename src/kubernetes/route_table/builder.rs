@@ -1,11 +1,11 @@
 //! Builds the route table: splits each rule into its variants by listener, and admits them oldest first.
 
-use crate::gateway_api::{Attachment, Entrance, Gateway, INGRESSES, Listener};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_precedence::Claims;
 use super::table::{Attached, ProxyRoute, Socket, Table};
 use crate::backend::Upstream;
+use crate::gateway_api::{Attachment, Entrance, Gateway, INGRESSES, Listener};
 use crate::resources::{Hostname, Kind, Name, hashed};
 use crate::route_model::{Route, Rule};
 

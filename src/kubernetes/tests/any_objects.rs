@@ -8,8 +8,8 @@ use rand::{Rng as _, SeedableRng as _};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
-use weir_kubernetes::{Answer, ControllerOptions as Options, Kind, Name, Objects, answer};
 use weir_config::{Config, RouteConfig};
+use weir_kubernetes::{Answer, ControllerOptions as Options, Kind, Name, Objects, answer};
 
 /// Panics if a node refuses the configuration that `objects` come to.
 fn assert_resolves(objects: &Objects, options: &Options, what: &str) -> Answer {

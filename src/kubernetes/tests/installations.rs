@@ -5,8 +5,7 @@ use serde_json::json;
 use super::{Cluster, elements};
 use crate::backend::endpoints_with;
 use crate::gateway_api::services::service_name;
-use crate::resources::Kind;
-use crate::resources::Name;
+use crate::resources::{Kind, Name};
 use crate::translate::pipeline::answer;
 
 const INGRESSES: &str = "weir_ingress__80";

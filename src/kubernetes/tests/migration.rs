@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Cluster;
-use crate::resources::Kind;
-use crate::resources::Name;
+use crate::resources::{Kind, Name};
 use crate::translate::pipeline::{Answer, answer};
 
 /// A cluster with an Ingress and a Gateway that have the old controller's address, and no Services of Weir for them yet.

@@ -23,8 +23,7 @@ use serde_json::{Value, json};
 use weir_config::Pattern;
 
 use crate::options::Options;
-use crate::resources::Kind;
-use crate::resources::{Name, Objects};
+use crate::resources::{Kind, Name, Objects};
 use crate::translate::pipeline::worked_out;
 
 /// What all tests share, in the shape of what the conformance suite of Gateway API begins with.

@@ -3,7 +3,8 @@
 //! Workers share these counters. Their lock is taken for writing only at the first denial of a rule.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{PoisonError, RwLock};
 
 use weir_core::UnixMillis;

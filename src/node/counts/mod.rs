@@ -15,18 +15,20 @@ pub(crate) mod waits;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
-use self::denials::Denials;
-use self::sharded::{Tallies, Tally};
-use self::unenforced::UnenforcedRules;
-use self::waits::WaitCounts;
-use ban_log::BanLog;
 use weir_config::Config;
 use weir_core::UnixMillis;
 use weir_core::decide::{Decision, Limiter, Outcome, Rules};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::NOTICE;
+
+use ban_log::BanLog;
+use denials::Denials;
+use sharded::{Tallies, Tally};
+use unenforced::UnenforcedRules;
+use waits::WaitCounts;
 
 pub use self::denials::DenialReading;
 
@@ -192,8 +194,9 @@ impl fmt::Debug for DecisionCounts {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::{Rule, Significance, SyncMode};
+
+    use super::*;
 
     #[test]
     fn after_a_year_of_new_rules_exactly_the_current_ones_have_counters_and_none_was_reset() {

@@ -1,14 +1,16 @@
 //! Records the outcome of each request under the rules of one configuration generation.
 
-use crate::counts::DecisionCounts;
-use crate::counts::sharded::Tally;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+
 use weir_core::KeyHash;
 use weir_core::decide::{Charge, Decision, DenialReason, Limiter, Outcome, Rules, WindowState};
 use weir_telemetry::clock::wall_clock;
+
+use crate::counts::DecisionCounts;
+use crate::counts::sharded::Tally;
 
 /// The counters of an entry point for one configuration generation, with its rules resolved by place.
 pub struct RuleCounters {

@@ -2,7 +2,8 @@
 //!
 //! Waits are rare, so all threads of an entry point share these counters.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use weir_telemetry::metrics::{HistogramReading, LATENCY_BUCKETS, bucket_of, micros};

@@ -17,16 +17,17 @@ pub(crate) mod wait;
 use std::sync::Arc;
 use std::time::Duration;
 
-use self::announce::OnDue;
-use self::pause::resync_after_pause;
-use self::slots::Slots;
-use self::wait::Rights;
-use crate::counts::DecisionCounts;
-use crate::counts::rules::RuleCounters;
 use weir_config::{BoundedConfig, Config};
 use weir_core::UnixMillis;
 use weir_core::decide::{Admission, Charge, Decision, Due, Limiter};
 use weir_telemetry::clock::wall_clock;
+
+use crate::counts::DecisionCounts;
+use crate::counts::rules::RuleCounters;
+use announce::OnDue;
+use pause::resync_after_pause;
+use slots::Slots;
+use wait::Rights;
 
 pub use self::announce::Announcement;
 
@@ -260,8 +261,9 @@ impl Decider {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+
+    use super::*;
 
     #[test]
     fn the_short_path_for_buckets_decides_like_an_admission() {

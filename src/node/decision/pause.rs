@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::announce::OnDue;
 use weir_core::decide::{Charge, Limiter};
 use weir_telemetry::clock::wall_clock;
+
+use super::announce::OnDue;
 
 /// The longest wait. Replication itself gives up sooner.
 const RESYNC_MAX: Duration = Duration::from_secs(4);
@@ -34,10 +35,11 @@ pub async fn resync_after_pause<'c>(
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use super::*;
     use weir_core::gossip::{Replication, ReplicationConfig};
     use weir_core::replica::{Generation, ReplicaId};
     use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+
+    use super::*;
 
     #[tokio::test]
     async fn after_a_pause_only_requests_that_rely_on_peers_wait() {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::announce::OnDue;
 use weir_core::lease::Permit;
+
+use super::announce::OnDue;
 
 /// The concurrency slots of a request. Dropping them releases them, and notifies the nodes that wait for one.
 #[derive(Default)]

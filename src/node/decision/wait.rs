@@ -12,12 +12,13 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
-use super::announce::OnDue;
-use super::slots::Slots;
-use crate::counts::waits::{WaitEnd, WaitLog};
 use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Limiter, Outcome, WaitLimits};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::wall_clock;
+
+use super::announce::OnDue;
+use super::slots::Slots;
+use crate::counts::waits::{WaitEnd, WaitLog};
 
 /// The source of tokens and leases: this node's limiter, and the peers that replication asks.
 #[derive(Clone, Copy)]
@@ -197,10 +198,11 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
 mod tests {
     use std::sync::Arc;
 
-    use super::*;
-    use crate::counts::waits::WaitCounts;
     use weir_core::table::{RowRef, Short};
     use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+
+    use super::*;
+    use crate::counts::waits::WaitCounts;
 
     #[tokio::test]
     async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {

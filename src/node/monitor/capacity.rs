@@ -3,12 +3,13 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::counts::DecisionCounts;
 use weir_core::UnixMillis;
 use weir_core::decide::{DenialReason, Limiter};
 use weir_core::table::CapacityLoss;
 use weir_telemetry::metrics::{Metric, counter, gauge};
 use weir_telemetry::problem::{Problem, Problems, listed};
+
+use crate::counts::DecisionCounts;
 
 /// Totals since the start of the node.
 pub struct CapacityReading {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::Monitor;
 use tokio::task::spawn_blocking;
 use weir_core::UnixMillis;
 use weir_core::clients::{Answer, Question};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::{Problem, listed};
+
+use super::Monitor;
 
 impl Monitor {
     /// Returns this node's answer to `question`.

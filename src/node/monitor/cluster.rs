@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use crate::peers;
-use crate::peers::{Incarnation, NodeState, NodeView};
 use weir_cluster::{ClusterHandle, Member};
 use weir_config::has_other_identities;
 use weir_core::decide::{Limiter, Rules};
@@ -12,6 +10,8 @@ use weir_core::gossip::AuditReading;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, RuleId, SyncMode};
 use weir_telemetry::problem::{Problem, listed};
+
+use crate::peers::{self, Incarnation, NodeState, NodeView};
 
 /// Beyond this offset, windows start at noticeably different times. The alert uses the same value.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);

@@ -16,8 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::counts::{DecisionCounts, RuleReading};
-use split_cluster::Rejections;
 use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
 use weir_config::Config;
@@ -26,8 +24,10 @@ use weir_core::replica::ReplicaId;
 use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
-use weir_telemetry::problem;
-use weir_telemetry::problem::{Problem, Problems, listed};
+use weir_telemetry::problem::{self, Problem, Problems, listed};
+
+use crate::counts::{DecisionCounts, RuleReading};
+use split_cluster::Rejections;
 
 pub use self::capacity::CapacityReading;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};

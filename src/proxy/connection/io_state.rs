@@ -2,7 +2,8 @@
 //!
 //! All of them run on one thread, where these atomics cost the same as plain memory.
 
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 
 use crate::protocol::http1::Violation;
 

@@ -19,6 +19,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use http::HeaderMap;
+use weir_node::admission::Slots;
 
 use crate::connection::worker::Worker;
 use crate::protocol::body::{Motion, Uploads};
@@ -32,7 +33,6 @@ use crate::upstream::{FarEnd, Personal};
 use io_state::ConnectionIo;
 use listener::Entrance;
 use timeouts::{Allowed, Finding, Pace};
-use weir_node::admission::Slots;
 
 /// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of closing; the next sample shows the real effect.

@@ -4,10 +4,11 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use weir_config::ProxyConfig;
+
 use super::io_state::ConnectionIo;
 use crate::protocol::body::{LAST_PATIENCE, Rate, SILENCE_MAX};
 use crate::protocol::http1::Violation;
-use weir_config::ProxyConfig;
 
 /// How long a client that was told that its request is too slow may take to notice.
 const TOLD: Duration = Duration::from_secs(2);

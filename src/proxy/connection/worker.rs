@@ -15,6 +15,8 @@ use http::HeaderValue;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use weir_config::IdGenerator;
+use weir_telemetry::clock::wall_clock;
 
 use super::listener::Entrance;
 use super::overload::MemoryWatch;
@@ -29,8 +31,6 @@ use crate::runtime::ticks::Ticks;
 use crate::state::connection_limit::ClientSlots;
 use crate::state::generation::{InForce, Plan};
 use crate::telemetry::metrics::{ProxyMetrics, Shard};
-use weir_config::IdGenerator;
-use weir_telemetry::clock::wall_clock;
 
 /// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.
 const IN_FLIGHT_GUARANTEED: u64 = 32;

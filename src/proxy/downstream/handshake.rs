@@ -11,9 +11,8 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-use super::proxy_protocol::{Progress, V1_BYTES_MAX};
-use super::tls_passthrough::{Hello, Passthrough, read_hello};
-use super::{proxy_protocol, tls_passthrough};
+use super::proxy_protocol::{self, Progress, V1_BYTES_MAX};
+use super::tls_passthrough::{self, Hello, Passthrough, read_hello};
 use crate::connection::{Connection, Signal};
 use crate::protocol::headers::forwarded::Peer;
 use crate::state::generation::Terms;

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use tokio::net::TcpStream;
+use weir_config::ProxyConfig;
 
 use super::handshake::{Established, establish};
 use super::http1::Client;
@@ -20,7 +21,6 @@ use crate::protocol::http1::Limits;
 use crate::runtime::deferred::boxed;
 use crate::state::connection_limit::ClientSlot;
 use crate::state::generation::Terms;
-use weir_config::ProxyConfig;
 
 /// Serves a connection from its first byte to its last.
 ///

@@ -1,22 +1,23 @@
 //! TLS passthrough: routes a connection by the server name in its ClientHello, and relays it to the upstream without decrypting it.
 
-use crate::transport::write_through::write_through;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use crate::connection::{Connection, InFlight, Signal, Tunnel};
-use crate::route::Wanted;
-use crate::telemetry::metrics::Outcome;
-use crate::upstream::{Sorted, Upstream};
 use http::{HeaderMap, Method, Uri};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::server::{Accepted, Acceptor};
 use weir_config::UrlScheme;
 use weir_tls::{HelloReader, HelloState};
+
+use crate::connection::{Connection, InFlight, Signal, Tunnel};
+use crate::route::Wanted;
+use crate::telemetry::metrics::Outcome;
+use crate::transport::write_through::write_through;
+use crate::upstream::{Sorted, Upstream};
 
 /// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
 const HANDSHAKE: u8 = 22;

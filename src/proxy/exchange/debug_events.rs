@@ -4,6 +4,9 @@
 //! query strings or limit keys. Client-supplied text is recorded as a string field, which subscribers quote and escape.
 
 use http::{Request, StatusCode};
+use weir_auth::{Caller, TokenRejection};
+use weir_core::decide::Outcome;
+use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
 
 use super::admission::state::Bill;
 use super::request::context::Received;
@@ -12,9 +15,6 @@ use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
 use crate::route::RouteState;
 use crate::telemetry::access_log::Verdict;
-use weir_auth::{Caller, TokenRejection};
-use weir_core::decide::Outcome;
-use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
 
 /// Logs the arrival of a request, before it is validated.
 #[inline]

@@ -11,6 +11,7 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
+use weir_node::http::grpc::is_grpc;
 
 use super::admission::target::Target;
 use super::llm::admit;
@@ -27,7 +28,6 @@ use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
 use crate::upstream::{Journey, Manner, Sorted, Tries, UpstreamError};
-use weir_node::http::grpc::is_grpc;
 
 /// A request that is about to go upstream.
 pub(super) struct Outbound<'r> {

@@ -4,10 +4,11 @@
 //! [`serve`] is dropped, and the report records that. That future holds only the state that outlasts the wait for the
 //! upstream; a step that rarely waits returns a `Deferred`.
 
-use http::{Request, Response};
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::rc::Rc;
+
+use http::{Request, Response};
 
 use super::admission::admit::{Admission, dispatch};
 use super::admission::target::Target;

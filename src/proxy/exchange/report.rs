@@ -3,6 +3,7 @@
 
 use http::header::CONTENT_LENGTH;
 use http::{Request, StatusCode};
+use weir_auth::{Caller, TokenRejection};
 
 use super::admission::state::Bill;
 use super::auth::headers::AuthHeaders;
@@ -16,7 +17,6 @@ use crate::route::{Destination, Marks, RouteState};
 use crate::telemetry::access_log::{Entry, Outcome};
 use crate::telemetry::metrics::{RefusalReason, Responses};
 use crate::telemetry::trace::RequestSpan;
-use weir_auth::{Caller, TokenRejection};
 
 /// What access logs say of requests whose client went away before it was answered: nginx's number, and no status of HTTP.
 const CLIENT_GONE: u16 = 499;

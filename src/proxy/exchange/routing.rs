@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use http::{HeaderValue, Request};
+use weir_config::request::path::{PathError, RequestPath};
+use weir_config::{IdGenerator, PathMatch, UrlScheme};
 
 use super::debug_events;
 use super::report::Report;
@@ -18,8 +20,6 @@ use crate::route::{
     make_no_difference, may_keep_dots, route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
-use weir_config::request::path::{PathError, RequestPath};
-use weir_config::{IdGenerator, PathMatch, UrlScheme};
 
 /// A request that has a route.
 pub(super) struct Routed<'r, 'c> {

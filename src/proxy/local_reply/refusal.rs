@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use http::header::HeaderValue;
+use weir_config::Barred;
+use weir_core::DeniedAnswer;
 
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
 use crate::upstream::UpstreamError;
-use weir_config::Barred;
-use weir_core::DeniedAnswer;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]

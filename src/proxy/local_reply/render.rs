@@ -1,14 +1,15 @@
 //! Renders a rejection as JSON, HTML, XML, plain text, a gRPC status or the error of an LLM API.
 
-use crate::local_reply::refusal::Refusal;
-use crate::protocol::headers::writer::Fields;
 use bytes::Bytes;
-use http::header::HeaderValue;
-use http::{HeaderMap, Response, StatusCode, header};
+use http::header::{self, HeaderValue};
+use http::{HeaderMap, Response, StatusCode};
 use weir_core::decide::headers::FieldSink as _;
 use weir_core::number::header_value;
 use weir_node::http::grpc;
 use weir_node::http::retry_hint::retry_hint;
+
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::headers::writer::Fields;
 
 /// What a client wants to know, beside the refusal itself, about how it is told.
 pub(crate) struct Audience {

@@ -6,6 +6,12 @@ use std::collections::HashMap;
 use http::StatusCode;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::{PathAndQuery, Uri};
+use weir_auth::Caller;
+use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, Written, normalize, rooted};
+use weir_config::{
+    Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,
+    RouteMatch, Target, UpstreamConfig, UpstreamHost, UrlScheme,
+};
 
 use super::destination::NOWHERE;
 use super::direct_response::{OwnAnswer, Prepared};
@@ -15,12 +21,6 @@ use super::rewrite::path::{changed_path, removed_prefix};
 use super::rewrite::query::changed_query;
 use super::rewrite::template::{Said, WorkedOut};
 use crate::upstream::Timeouts;
-use weir_auth::Caller;
-use weir_config::request::path::{EscapedSlashes, PathError, RequestPath, Written, normalize, rooted};
-use weir_config::{
-    Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,
-    RouteMatch, Target, UpstreamConfig, UpstreamHost, UrlScheme,
-};
 
 /// What a client asked for, as far as it decides where the request goes.
 pub(crate) struct Asked<'r> {

@@ -4,15 +4,15 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode, Uri};
+use weir_auth::Caller;
+use weir_config::request::path::{EscapedSlashes, PathError};
+use weir_config::{PartAction, PathMatch, RouteConfig, RoutePart};
+use weir_node::Tally;
 
 use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
 use super::policy::authentication::announce;
 use crate::rate_limit::charge::ChargePlan;
 use crate::telemetry::metrics::Responses;
-use weir_auth::Caller;
-use weir_config::request::path::{EscapedSlashes, PathError};
-use weir_config::{PartAction, PathMatch, RouteConfig, RoutePart};
-use weir_node::Tally;
 
 /// What requests are counted as, which depends on their upstream.
 pub(crate) type Counted = (ChargePlan, Arc<Tally<Responses>>);

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
-
 use weir_config::FixedResponse;
 
 /// A fixed response, ready to be sent any number of times without a copy.

@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 
-use super::state::RouteState;
-use super::{Destination, UpstreamsByName};
 use weir_config::LlmConfig;
 use weir_core::is_model_match;
+
+use super::state::RouteState;
+use super::{Destination, UpstreamsByName};
 
 /// The state of a route with `llm`.
 #[derive(PartialEq)]

@@ -1,5 +1,11 @@
 //! One route, compiled from its configuration: its policies, destinations and response changes.
 
+use std::iter;
+use std::net::IpAddr;
+
+use http::{HeaderMap, Method};
+use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
+
 use crate::local_reply::Refusal;
 use crate::protocol::headers::title_case::Capitals;
 use crate::route::action::{Action, UpstreamsByName};
@@ -9,10 +15,6 @@ use crate::route::llm::LlmRoute;
 use crate::route::policy::authentication::Authentication;
 use crate::route::policy::checks::{Marks, Terms, Visitor};
 use crate::route::rewrite;
-use http::{HeaderMap, Method};
-use std::iter;
-use std::net::IpAddr;
-use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
 
 /// One route, with what is known of its requests beforehand.
 pub(crate) struct RouteState {

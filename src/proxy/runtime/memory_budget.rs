@@ -2,7 +2,8 @@
 //!
 //! The request path only loads the level. `connection::overload` samples it and closes connections.
 
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU8, AtomicU64};
 
 use weir_node::memory::usage::{Usage, default_budget_bytes};
 

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 use crate::connection::listener::Entrance;
 use crate::connection::worker::Worker;
 use crate::downstream::serve::serve;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 /// One worker's part of a listener.
 pub(crate) struct Listener {

@@ -7,8 +7,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::accept;
-use super::accept::Listener;
+use super::accept::{self, Listener};
 use crate::connection::Signal;
 use crate::connection::listener::Entrance;
 use crate::connection::worker::Worker;

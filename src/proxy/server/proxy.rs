@@ -1,5 +1,13 @@
 //! Starts, drains and stops the worker threads.
 
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use tokio::sync::{oneshot, watch};
+
 use crate::server;
 use crate::state::generation::{Edition, InForce};
 use crate::state::jwks::IssuerWatch;
@@ -7,12 +15,6 @@ use crate::state::listeners::{Bound, Listening};
 use crate::state::shared::ProxyShared;
 use crate::transport::tls::{Certificates, Watch};
 use crate::upstream::Attendance;
-use std::io;
-use std::net::SocketAddr;
-use std::sync::{Arc, mpsc};
-use std::thread::JoinHandle;
-use std::time::Duration;
-use tokio::sync::{oneshot, watch};
 
 /// A running proxy. Dropping it without [`Proxy::stop`] cuts off what is in flight.
 pub struct Proxy {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
+use weir_config::{AccessLogPath, Config};
+use weir_telemetry::clock::wall_clock;
 
 use super::proxy::addresses;
 use crate::Proxy;
@@ -19,8 +21,6 @@ use crate::state::shared::{ProxyShared, Tables};
 use crate::telemetry::access_log::AccessLog;
 use crate::transport::tls::{Certificates, TlsError, Watch};
 use crate::upstream::{Attendance, Upstreams};
-use weir_config::{AccessLogPath, Config};
-use weir_telemetry::clock::wall_clock;
 
 /// Longest wait for the addresses of new names. Requests to an upstream whose names have none yet wait by themselves.
 const LOOKUP_MAX: Duration = Duration::from_secs(2);

@@ -6,10 +6,13 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Acquire, Ordering::Release};
+use std::sync::atomic::Ordering::{Acquire, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
+use weir_config::Config;
+use weir_node::memory::deferred_drop::Heavy;
 
 use super::jwks::IssuerWatch;
 use super::listeners::{Bound, Listening};
@@ -17,8 +20,6 @@ use super::shared::ProxyShared;
 use crate::runtime::ticks::Ticks;
 use crate::transport::tls::{Terminator, Watch};
 use crate::upstream::{Attendance, Upstream};
-use weir_config::Config;
-use weir_node::memory::deferred_drop::Heavy;
 
 /// What connections to one listener begin with.
 pub(crate) struct Terms {

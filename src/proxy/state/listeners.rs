@@ -8,7 +8,6 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use thiserror::Error;
-
 use weir_config::{ListenerConfig, clash};
 use weir_io::sockets;
 

@@ -5,6 +5,12 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tokio::sync::{Semaphore, watch};
+use weir_auth::{Directory, PublishedKeys, Source};
+use weir_config::{Config, RouteConfig};
+use weir_core::IdentityHasher;
+use weir_core::decide::{HeaderNames, Limiter, Rules};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters};
 
 use super::connection_limit::ClientSlots;
 use super::jwks::KeySignals;
@@ -16,12 +22,6 @@ use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
 use crate::upstream::{ServiceAddresses, Upstreams};
-use weir_auth::{Directory, PublishedKeys, Source};
-use weir_config::{Config, RouteConfig};
-use weir_core::IdentityHasher;
-use weir_core::decide::{HeaderNames, Limiter, Rules};
-use weir_node::admission::OnDue;
-use weir_node::{Decider, RuleCounters};
 
 /// What all workers of a proxy share, for one configuration.
 pub struct ProxyShared {

@@ -4,9 +4,9 @@ use std::io;
 
 use http::{HeaderMap, Method};
 use rand::Rng;
+use weir_config::Config;
 
 use super::access_log::Outcome;
-use weir_config::Config;
 
 /// Would export spans in a build with the `otlp` feature.
 pub enum RequestTracer {}

@@ -2,10 +2,11 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
-use super::*;
-use crate::telemetry::access_log::{AccessLog, OUTPUT};
 use weir_config::AccessLogFormat;
 use weir_telemetry::output::{Options, Output};
+
+use super::*;
+use crate::telemetry::access_log::{AccessLog, OUTPUT};
 
 /// Hands every line to the test.
 struct Lines(std::sync::mpsc::Sender<Vec<u8>>);

@@ -15,7 +15,8 @@ mod upstream;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use hyper::body::Body;
@@ -24,13 +25,13 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
+use weir_config::Config;
+use weir_core::IdentityHasher;
+use weir_core::decide::Limiter;
 
 use super::{OnDue, Proxy};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::metrics::registry::ProxySnapshot;
-use weir_config::Config;
-use weir_core::IdentityHasher;
-use weir_core::decide::Limiter;
 
 /// A test that hangs fails instead; far above what any of them needs.
 const PATIENCE: Duration = Duration::from_secs(20);

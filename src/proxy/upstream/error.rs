@@ -4,11 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 
 use thiserror::Error;
+use weir_io::sockets::{is_of_this_machine, is_routable};
 
 use crate::protocol::body::BodyError;
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::UpstreamFailure;
-use weir_io::sockets::{is_of_this_machine, is_routable};
 
 /// Why no response came from an upstream. Nothing has been sent to the client.
 #[derive(Debug, Error)]

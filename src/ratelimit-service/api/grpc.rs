@@ -16,8 +16,7 @@ use crate::decision::request_log::RequestLog;
 use crate::decision::state::Judge;
 use crate::metrics::{Api, Outcome};
 use crate::protocol::messages::{HealthCheckRequest, HealthCheckResponse, Serving};
-use crate::protocol::protobuf;
-use crate::protocol::protobuf::BytesCodec;
+use crate::protocol::protobuf::{self, BytesCodec};
 
 /// Where Envoy asks.
 pub(crate) const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";

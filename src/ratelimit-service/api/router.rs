@@ -11,15 +11,14 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 use tonic::Code as GrpcCode;
 use tonic::body::Body;
+use weir_node::http::cross_site;
 
-use super::check::CheckRequest;
-use super::{check, grpc};
-
+use super::check::{self, CheckRequest};
+use super::grpc;
 use crate::decision::request_log::RequestLog;
 use crate::decision::state::Judge;
 use crate::metrics::{Api, Outcome};
 use crate::server::listener::REQUEST_TIMEOUT;
-use weir_node::http::cross_site;
 
 /// Largest body of `POST /v1/check`.
 const BODY_BYTES_MAX: usize = 64 << 10;

@@ -1,11 +1,11 @@
 //! The result of a decision, with the status of each descriptor, before an API encodes it. Pure.
 
 use http::HeaderMap;
+use weir_core::decide::{Rules, WindowState};
+use weir_core::{Period, UnixMillis};
 
 use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
 use crate::metrics::Outcome;
-use weir_core::decide::{Rules, WindowState};
-use weir_core::{Period, UnixMillis};
 
 /// What the caller is told.
 #[derive(Debug, Default)]

@@ -3,17 +3,19 @@
 //! A check is counted in all enforcing limits or in none, like a proxied request. Shadow limits are counted after that,
 //! if the check was admitted.
 
-use super::answer::{ServiceAnswer, Status};
-use crate::decision::state::{Edition, Judge, SHARD};
-use crate::descriptors::matcher::{KnownDescriptor, KnownLimit, drop_replaced};
-use crate::validation::{AskedDescriptor, Unanswerable, check_form};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::time::Duration;
+
 use weir_core::decide::{Charge, Decision, Outcome, WindowState};
 use weir_core::{Hits, Identity, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
+
+use super::answer::{ServiceAnswer, Status};
+use crate::decision::state::{Edition, Judge, SHARD};
+use crate::descriptors::matcher::{KnownDescriptor, KnownLimit, drop_replaced};
+use crate::validation::{AskedDescriptor, Unanswerable, check_form};
 
 /// One descriptor of a check, with its limit.
 pub(crate) struct JudgedDescriptor<'q> {

@@ -6,6 +6,10 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use weir_core::Identity;
+use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
+use weir_telemetry::clock::wall_clock;
+
 use super::answer::{ServiceAnswer, Status};
 use super::envoy_counting::{Action, Counted, Demand};
 use super::envoy_response;
@@ -18,9 +22,6 @@ use crate::metrics::Api;
 use crate::protocol::call::{Call, CallDescriptor, Reply};
 use crate::protocol::unit::Unit;
 use crate::validation::{Unanswerable, check_call};
-use weir_core::Identity;
-use weir_core::decide::{Decision, Limiter, Outcome as Verdict};
-use weir_telemetry::clock::wall_clock;
 
 /// A descriptor of a call that has a limit.
 struct Limited<'a> {

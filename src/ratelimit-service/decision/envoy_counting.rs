@@ -12,13 +12,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::state::Judge;
-use crate::LEASE_WAIT_MAX;
 use tokio::time::Instant;
 use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome};
 use weir_core::{Hits, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
+
+use super::state::Judge;
+use crate::LEASE_WAIT_MAX;
 
 /// The part of [`LEASE_WAIT_MAX`] that a call may spend waiting for the peers' counts after a process pause.
 const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);

@@ -5,8 +5,9 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::validation::{NAMES_MAX, Unanswerable};
 use weir_core::UnixMillis;
+
+use crate::validation::{NAMES_MAX, Unanswerable};
 
 /// The end of the last window of each name.
 #[derive(Default)]

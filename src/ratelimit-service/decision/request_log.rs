@@ -3,13 +3,14 @@
 //! The key of a check and the values of descriptors may be secrets and are never logged. Neither are parse errors, which quote the request.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use http::{HeaderMap, Response};
+use weir_telemetry::log::{debug, debug_enabled, truncated};
 
 use super::answer::{ServiceAnswer, Status};
 use crate::descriptors::tree::Entry;
-use weir_telemetry::log::{debug, debug_enabled, truncated};
 
 const TARGET: &str = "weir::request::ratelimit";
 

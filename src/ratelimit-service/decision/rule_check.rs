@@ -2,6 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use weir_config::request::path::RequestPath;
+use weir_config::{Barred, Config, Lacking};
+use weir_core::decide::{Adjustment, DenialReason};
+use weir_core::{CountBy, Identity, LimitKind, Missing, Period, Rule, WindowLimit};
+use weir_node::RuleCounters;
+use weir_telemetry::clock::wall_clock;
+
 use super::answer::{ServiceAnswer, Status};
 use super::check::JudgedDescriptor;
 use super::rule_selection::{Alternatives, Facts, Tier};
@@ -9,12 +16,6 @@ use super::state::{Edition, Judge};
 use crate::client_lookup::identity;
 use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
 use crate::validation::{NAME_BYTES_MAX, Unanswerable};
-use weir_config::request::path::RequestPath;
-use weir_config::{Barred, Config, Lacking};
-use weir_core::decide::{Adjustment, DenialReason};
-use weir_core::{CountBy, Identity, LimitKind, Missing, Period, Rule, WindowLimit};
-use weir_node::RuleCounters;
-use weir_telemetry::clock::wall_clock;
 
 /// The limit of the hidden rules, which applies to a key until a request states another.
 const UNSTATED: u64 = u32::MAX as u64;

@@ -1,5 +1,17 @@
 //! The state that all APIs decide with: the limiter, the metrics, and the rules of the active configuration generation.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use http::HeaderMap;
+use weir_config::Config;
+use weir_config::request::path::EscapedSlashes;
+use weir_core::decide::{Decision, HeaderNames, Limiter, Outcome, Rules, headers};
+use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters};
+
 use super::limit_names::LimitNames;
 use super::rule_selection::Selection;
 use crate::descriptors::matcher::Descriptors;
@@ -8,17 +20,6 @@ use crate::envoy_stats::Stats;
 use crate::metrics::RatelimitMetrics;
 use crate::protocol::unit::Unit;
 use crate::validation::Unanswerable;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use weir_config::Config;
-use weir_config::request::path::EscapedSlashes;
-use weir_core::decide::{Decision, HeaderNames, Limiter, Outcome, Rules, headers};
-use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode};
-use weir_node::admission::OnDue;
-use weir_node::{Decider, RuleCounters};
-
-use arc_swap::{ArcSwap, ArcSwapOption};
-use http::HeaderMap;
 
 /// The shard of the decision counters. The threads of the service share one, like its other metrics.
 pub(crate) const SHARD: usize = 0;

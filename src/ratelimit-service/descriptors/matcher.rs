@@ -3,9 +3,10 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use super::tree::{Amount, Entry, NodeId, Policy, Tree};
 use weir_core::decide::Rules;
 use weir_core::{CountBy, Period};
+
+use super::tree::{Amount, Entry, NodeId, Policy, Tree};
 
 /// The descriptors of all domains.
 #[derive(Debug)]

@@ -9,10 +9,11 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use super::wildcard::Pattern;
 use serde_json::{Map, Value};
 use weir_config::{DescriptorConfig, DescriptorLimit, DomainConfig};
 use weir_core::{Period, Rule};
+
+use super::wildcard::Pattern;
 
 /// The key and value of one descriptor entry.
 pub(crate) type Entry = (String, String);

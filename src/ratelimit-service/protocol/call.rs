@@ -1,7 +1,8 @@
 //! The request and the response of `ShouldRateLimit`, in decoded form.
 
-use serde_json::{Map, Value};
 use std::time::Duration;
+
+use serde_json::{Map, Value};
 
 use super::messages::{RateLimitOverride, RateLimitResponse};
 use crate::descriptors::tree::Entry;

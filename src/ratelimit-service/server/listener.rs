@@ -6,7 +6,8 @@ use std::net::TcpListener as StdListener;
 use std::os::unix::net::UnixListener as StdUnixListener;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -23,12 +24,12 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::body::Body;
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 use super::authority::AnyAuthority;
 use super::stream::Stream;
 use super::tls::ServerTls;
 use crate::metrics::RatelimitMetrics;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 /// Most connections at once; more wait in the kernel's backlog. Envoy has one for each of its threads, nginx one for
 /// each request that it has in flight.

@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::client_verifier::ClientOrReplica;
-use super::stream::Stream;
 use arc_swap::ArcSwap;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -15,6 +13,9 @@ use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{self, ClientConfig, ServerConfig};
 use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider};
+
+use super::client_verifier::ClientOrReplica;
+use super::stream::Stream;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,8 +17,7 @@ use hyper::body::Incoming;
 use prost::Message as _;
 use tonic::body::Body;
 
-use super::peer_discovery;
-use super::peer_discovery::Replica;
+use super::peer_discovery::{self, Replica};
 use super::prometheus::Mapper;
 use super::state::Standalone;
 use crate::api::grpc;
@@ -30,8 +29,7 @@ use crate::metrics::{Api, Outcome};
 use crate::protocol::json;
 use crate::protocol::messages::Code;
 use crate::protocol::unit::Unit;
-use crate::server::listener;
-use crate::server::listener::REQUEST_TIMEOUT;
+use crate::server::listener::{self, REQUEST_TIMEOUT};
 
 /// Largest body of `/json`; the default bound of a gRPC message in the original.
 const JSON_BYTES_MAX: usize = 4 << 20;

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::decision::state::Behavior;
-use crate::server::tls::{ClientTlsFiles, KeyPair, ServerTlsFiles};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_config::{ConfigError, Origin};
+
+use crate::decision::state::Behavior;
+use crate::server::tls::{ClientTlsFiles, KeyPair, ServerTlsFiles};
 
 /// Prefixes of the variables that have no effect in Weir: the original's, and those of its libraries and of Go.
 const IGNORED: [&str; 19] = [

@@ -1,5 +1,16 @@
 //! Creates `weir ratelimit`, starts its listeners, and runs its background tasks.
 
+use std::io::{self, Read as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use weir_config::{Config, ConfigError, FILE_BYTES_MAX};
+use weir_core::Rule;
+use weir_core::decide::Limiter;
+use weir_node::admission::OnDue;
+use weir_telemetry::problem::ServiceProblem as Problem;
+
 use super::endpoints::Endpoints;
 use super::environment::{Environment, Prometheus, Source};
 use super::problems::Problems;
@@ -15,16 +26,6 @@ use crate::standalone::config::loader::Update;
 use crate::standalone::peer_discovery::Replica;
 use crate::standalone::state::off_thread;
 use crate::standalone::{config, statsd};
-use std::io;
-use std::io::Read as _;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{mpsc, watch};
-use weir_config::{Config, ConfigError, FILE_BYTES_MAX};
-use weir_core::Rule;
-use weir_core::decide::Limiter;
-use weir_node::admission::OnDue;
-use weir_telemetry::problem::ServiceProblem as Problem;
 
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 

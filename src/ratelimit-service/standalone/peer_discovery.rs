@@ -8,17 +8,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::environment::Endpoint;
-use super::grpc_client;
-use super::state::Standalone;
-use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
-use crate::protocol::protobuf::BytesCodec;
 use bytes::Bytes;
 use http::uri::PathAndQuery;
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio_rustls::rustls::ClientConfig;
 use weir_telemetry::log::debug;
+
+use super::environment::Endpoint;
+use super::grpc_client;
+use super::state::Standalone;
+use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
+use crate::protocol::protobuf::BytesCodec;
 
 pub(crate) const METHOD: &str = "/weir.ratelimit.v1.Peers/List";
 /// Longest wait for the name, and then for the calls. A starting replica that gives up serves without the cluster's

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weir_telemetry::log::truncated;
-use weir_telemetry::problem::{self, Problem::Service};
+use weir_telemetry::problem;
+use weir_telemetry::problem::Problem::Service;
 
 pub use weir_telemetry::problem::ServiceProblem as Problem;
 

@@ -1,15 +1,15 @@
 //! Binds the ports of `weir ratelimit`.
 
-use std::fmt;
-use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
+use std::{fmt, io};
+
+use weir_io::sockets;
 
 use super::environment::{Endpoint, Environment};
 use crate::server::listener::Socket;
-use weir_io::sockets;
 
 /// The bound sockets, which do not accept yet.
 pub struct Sockets {

@@ -1,5 +1,14 @@
 //! Matching, counting and statistics, from a configuration file to the JSON response.
 
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use serde_json::{Value, json};
+use weir_config::{Config, ConfigError};
+use weir_core::decide::Limiter;
+use weir_core::{Significance, SyncMode};
+use weir_node::admission::OnDue;
+
 use super::config::loader::Loader;
 use super::environment::Source;
 use super::prometheus::Mapper;
@@ -8,13 +17,6 @@ use crate::decision::request_log::RequestLog;
 use crate::decision::state::Judge;
 use crate::envoy_stats::Stats;
 use crate::protocol::json;
-use proptest::prelude::*;
-use serde_json::{Value, json};
-use std::sync::Arc;
-use weir_config::{Config, ConfigError};
-use weir_core::decide::Limiter;
-use weir_core::{Significance, SyncMode};
-use weir_node::admission::OnDue;
 
 struct Service {
     service: Arc<Standalone>,

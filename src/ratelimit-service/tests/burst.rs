@@ -2,8 +2,6 @@
 
 use std::collections::VecDeque;
 
-use super::*;
-use crate::decision::envoy_counting::{Action, Demand};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::runtime::Runtime;
@@ -15,6 +13,9 @@ use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, Now};
 use weir_node::admission::WaitLog as _;
 use weir_telemetry::clock::wall_clock;
+
+use super::*;
+use crate::decision::envoy_counting::{Action, Demand};
 
 const CALLS: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.

@@ -3,19 +3,10 @@
 mod burst;
 mod check;
 
-use super::*;
-use crate::decision::state::Judge;
-use crate::protocol::messages::{
-    Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
-    Unit,
-};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use weir_config::Config;
-use weir_core::decide::Limiter;
-use weir_node::admission::{Announced, OnDue};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};
@@ -25,6 +16,16 @@ use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use weir_config::Config;
+use weir_core::decide::Limiter;
+use weir_node::admission::{Announced, OnDue};
+
+use super::*;
+use crate::decision::state::Judge;
+use crate::protocol::messages::{
+    Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
+    Unit,
+};
 
 const DOMAIN: &str = "
 ratelimit:

@@ -12,6 +12,7 @@
 //!    configuration, and had not heard of the switch.
 
 use std::collections::BTreeMap;
+
 use weir_core::{RowKey, UnixMillis};
 
 /// One admission, or a part of it: hits of one row.

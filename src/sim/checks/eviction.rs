@@ -15,13 +15,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::oracle::Oracle;
-use crate::cluster::node::Node;
 use weir_core::gossip::Kept;
 use weir_core::gossip::codec::{Body, Version, decode};
 use weir_core::replica::ReplicaId;
 use weir_core::table::RowRef;
 use weir_core::{RowKey, RuleId, SyncMode, Window};
+
+use super::oracle::Oracle;
+use crate::cluster::node::Node;
 
 /// Rows that can inherit from each other.
 type GroupKey = (RuleId, Window);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use thiserror::Error;
-
 use weir_core::RowKey;
 use weir_core::replica::ReplicaId;
 

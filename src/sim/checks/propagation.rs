@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::cluster::node::Node;
 use weir_core::RowKey;
 use weir_core::replica::ReplicaId;
+
+use crate::cluster::node::Node;
 
 /// Admissions followed at once. Looking for each after every datagram costs time in proportion.
 const FOLLOWED_MAX: usize = 16;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::flood::Flood;
 use weir_core::SyncMode;
+
+use super::flood::Flood;
 
 /// One fault, at a time of the virtual clock.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use rand::Rng;
+use rand::rngs::SmallRng;
 use weir_core::gossip::codec::{Body, COUNT_MAX, Delta, DeltaRow, Frame, Interval, VERSION_MAX, encode};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, RowKey, Rule, UnixMillis, Window};
-
-use rand::Rng;
-use rand::rngs::SmallRng;
 
 /// Rows of one frame.
 pub(crate) const ROWS: u64 = 24;

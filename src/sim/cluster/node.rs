@@ -4,14 +4,15 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::bounded_node::Steward;
-use super::cpu::Cpu;
 use weir_core::bounded::RosterConfig;
 use weir_core::decide::Limiter;
 use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::{Now, Rule, Significance, SyncMode, UnixMillis};
+
+use super::bounded_node::Steward;
+use super::cpu::Cpu;
 
 /// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
 /// accident.

@@ -15,12 +15,13 @@ mod scenario;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use self::check::Figures;
-use self::run::{Player, Verdict};
-use self::scenario::{Row, SECOND, Scenario, Situation};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use weir_core::gossip::LinkState;
+
+use check::Figures;
+use run::{Player, Verdict};
+use scenario::{Row, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
 /// The default run includes these seeds too.

@@ -4,6 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
+use weir_core::clients::{ClientId, OverrideKind, family_id};
+use weir_core::decide::{Charge, WaitLimits};
+use weir_core::gossip::LinkState;
+use weir_core::lease::{LeaseIncident, lease_incidents};
+use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
+
 use super::model::{Kind, Limit};
 use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
 use crate::cluster::cpu::{Cpu, DEAD_AFTER};
@@ -12,11 +18,6 @@ use crate::cluster::network::Link;
 use crate::requests::request::{Exchange, Request};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::clients::{ClientId, OverrideKind, family_id};
-use weir_core::decide::{Charge, WaitLimits};
-use weir_core::gossip::LinkState;
-use weir_core::lease::{LeaseIncident, lease_incidents};
-use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
 
 /// The CPU time per byte of a datagram.
 const PER_BYTE: Duration = Duration::from_nanos(30);

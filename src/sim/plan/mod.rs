@@ -9,21 +9,20 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use report::{PlanOutcome, PlanReport, Waits, percentiles, rounded};
 use serde::Serialize;
 use thiserror::Error;
+use weir_core::bounded::{RosterConfig, RosterRecord};
+use weir_core::decide::{Charge, WaitLimits};
+use weir_core::{Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
-use crate::exact;
-use crate::exact::{ExactLimiter, UPSTREAM_DELAY};
+use crate::exact::{self, ExactLimiter, UPSTREAM_DELAY};
 use crate::requests::request::Request;
 use crate::world::config::{BoundedWorld, WorldConfig};
 use crate::world::state::World;
-use weir_core::bounded::{RosterConfig, RosterRecord};
-use weir_core::decide::{Charge, WaitLimits};
-use weir_core::{Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
+use report::{PlanOutcome, PlanReport, Waits, percentiles, rounded};
 
 /// Requests of one plan at most: some minutes of work.
 const REQUESTS_MAX: f64 = 5_000_000.0;

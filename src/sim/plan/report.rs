@@ -1,9 +1,11 @@
 //! The results of a plan.
 
-use crate::plan::Pattern;
-use serde::Serialize;
 use std::time::Duration;
+
+use serde::Serialize;
 use weir_core::SyncMode;
+
+use crate::plan::Pattern;
 
 /// What a plan came to.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -1,7 +1,8 @@
 //! A simulated request, its exchange with the upstream, and the report of waits.
 
-use smallvec::SmallVec;
 use std::time::Duration;
+
+use smallvec::SmallVec;
 use weir_core::decide::Charge;
 
 /// One request.

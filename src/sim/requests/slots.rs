@@ -1,6 +1,7 @@
 //! The exchanges that have concurrency slots or holds, as the upstream would count them.
 
 use std::collections::BTreeMap;
+
 use weir_core::KeyHash;
 use weir_core::decide::Reservation;
 use weir_core::lease::Permit;

@@ -1,13 +1,15 @@
 //! The requests that wait for a lease or for tokens, and their wakers.
 
-use crate::requests::request::{Exchange, Request, WaitReport};
-use crate::requests::slots::Slots;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Wake;
 use std::time::Duration;
+
 use weir_core::KeyHash;
 use weir_core::decide::{Admission, Decision};
+
+use crate::requests::request::{Exchange, Request, WaitReport};
+use crate::requests::slots::Slots;
 
 /// A request that waits.
 pub(crate) struct Waiter {

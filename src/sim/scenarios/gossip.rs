@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::{Charge, WaitLimits};
+use weir_core::gossip::ReplicationConfig;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, WindowLimit};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
@@ -12,9 +15,6 @@ use crate::cluster::network::Link;
 use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::{Charge, WaitLimits};
-use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, WindowLimit};
 
 /// What one seed stands for.
 #[derive(Clone, Debug)]

@@ -12,6 +12,10 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::Outcome;
+use weir_core::gossip::codec::{self, Body, Delta, DeltaRow, Frame, Interval};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::{Hits, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, Window};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
@@ -19,11 +23,6 @@ use crate::cluster::network::Link;
 use crate::cluster::node::Node;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::Outcome;
-use weir_core::gossip::codec;
-use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval};
-use weir_core::replica::{Generation, ReplicaId};
-use weir_core::{Hits, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, Window};
 
 /// What one run came to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

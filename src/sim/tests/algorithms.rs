@@ -7,6 +7,8 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use serde::Serialize;
 use serde_json::json;
+use weir_core::decide::{Charge, Outcome, WaitLimits};
+use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
@@ -14,8 +16,6 @@ use crate::cluster::node::EPOCH;
 use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::{Charge, Outcome, WaitLimits};
-use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

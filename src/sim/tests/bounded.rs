@@ -2,12 +2,13 @@
 //! more than its limit in a window. `WEIR_SCHEDULES` and `WEIR_SEED` choose how many and from where; a failure
 //! prints its seed and the last lines of its trace.
 
+use weir_core::WindowLimit;
+
 use super::{env, seed_count};
 use crate::cluster::fault::FaultReport;
 use crate::requests::request::WaitReport;
 use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_bounded};
 use crate::world::config::Sabotage;
-use weir_core::WindowLimit;
 
 /// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> Result<BoundedReport, String> {

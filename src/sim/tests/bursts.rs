@@ -5,15 +5,15 @@ use std::time::Duration;
 use proptest::prelude::{ProptestConfig, prop_assert_eq, proptest};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::{Charge, WaitLimits};
+use weir_core::gossip::LinkState;
+use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::{Charge, WaitLimits};
-use weir_core::gossip::LinkState;
-use weir_core::{Algorithm, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 const MS: Duration = Duration::from_millis(1);
 

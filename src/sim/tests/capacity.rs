@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-
-use crate::cluster::fault::Fault;
-use crate::requests::request::Request;
-use crate::world::config::WorldConfig;
-use crate::world::state::World;
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::table::CapacityLoss;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
+
+use crate::cluster::fault::Fault;
+use crate::requests::request::Request;
+use crate::world::config::WorldConfig;
+use crate::world::state::World;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,14 +5,14 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
+use weir_core::clients::{ClientId, OverrideKind, family_id};
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, UnixMillis};
 
 use super::pools::{Cluster, MS, SECOND, rule};
 use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::Request;
-use weir_core::clients::{ClientId, OverrideKind, family_id};
-use weir_core::decide::Charge;
-use weir_core::{Hits, KeyHash, UnixMillis};
 
 /// No bucket gains a token during a test. The rates need registers of three lengths.
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];

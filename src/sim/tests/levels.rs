@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use weir_core::decide::Outcome;
+
 use super::pools::{Cluster, KEY, MS, SECOND, charge, rule};
 use crate::cluster::fault::Fault;
-use weir_core::decide::Outcome;
 
 const INSTANT: Duration = Duration::ZERO;
 

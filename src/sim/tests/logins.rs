@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use weir_core::Rule;
+
 use super::pools::{Cluster, MS, SECOND, charge, rule};
 use crate::cluster::fault::Fault;
 use crate::requests::request::{Exchange, Request};
-use weir_core::Rule;
 
 /// Returns a rule that counts failed logins.
 fn login(limit: &str) -> Rule {

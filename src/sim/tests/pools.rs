@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::{Adjustment, Charge, Decision, Outcome, WaitLimits};
+use weir_core::{Algorithm, CountBy, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 use super::seed_count;
 use crate::cluster::fault::Fault;
@@ -11,8 +13,6 @@ use crate::cluster::network::Link;
 use crate::requests::request::Request;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::{Adjustment, Charge, Decision, Outcome, WaitLimits};
-use weir_core::{Algorithm, CountBy, Hits, KeyHash, Rule, SyncMode, UnixMillis};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use weir_core::{Hits, KeyHash, Rule, SyncMode};
+
 use super::{env, seed_count};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::{Hits, KeyHash, Rule, SyncMode};
 
 /// Versions of one log that a frame of an hourly rule tells of, about.
 const VERSIONS_A_FRAME: u64 = 50;

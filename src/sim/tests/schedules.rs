@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::Outcome;
+use weir_core::gossip::ReplicationConfig;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 use super::{env, seed_count};
 use crate::cluster::fault::{Fault, FaultReport};
@@ -15,9 +18,6 @@ use crate::scenarios::gossip::{Schedule, ScheduleReport, run_schedule};
 use crate::scenarios::resets::run_resets;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::Outcome;
-use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 /// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> ScheduleReport {

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::Outcome;
+use weir_core::gossip::ReplicationConfig;
+use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 use super::{env, seed_count};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::decide::Outcome;
-use weir_core::gossip::ReplicationConfig;
-use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 const CLIENT: KeyHash = KeyHash(1);
 

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use weir_core::bounded::RosterConfig;
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+
 use super::seed_count;
 use crate::cluster::fault::Fault;
 use crate::requests::request::Request;
 use crate::scenarios::gossip::{Schedule, run_schedule};
 use crate::world::config::{BoundedWorld, WorldConfig};
 use crate::world::state::World;
-use weir_core::bounded::RosterConfig;
-use weir_core::decide::Charge;
-use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 const LIMIT: u64 = 20;
 

@@ -5,6 +5,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_core::RowKey;
+use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Outcome, WaitLimits};
+use weir_core::lease::Permit;
 
 use super::event::Event;
 use super::state::World;
@@ -12,9 +15,6 @@ use crate::checks::eviction::Touched;
 use crate::checks::oracle::Violation;
 use crate::requests::request::{Exchange, Request, WaitReport};
 use crate::requests::waiting::{Bell, Waiter, lock};
-use weir_core::RowKey;
-use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Outcome, WaitLimits};
-use weir_core::lease::Permit;
 
 impl World {
     /// A client asks `node` now; whether it waits, and what becomes of it, is in [`World::waits`].

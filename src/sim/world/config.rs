@@ -1,11 +1,13 @@
 //! The settings of a simulated cluster.
 
-use crate::cluster::network::Link;
-use crate::cluster::node::EPOCH;
 use std::time::Duration;
+
 use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{Rule, Significance, SyncMode, UnixMillis};
+
+use crate::cluster::network::Link;
+use crate::cluster::node::EPOCH;
 
 /// A rule of bounded mode that a world breaks, to show that its judge would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

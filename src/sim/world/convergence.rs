@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::state::World;
-use crate::checks::eviction::{Released, check_kept};
-use crate::checks::oracle::Violation;
-use crate::cluster::flood;
 use weir_core::RowKey;
 use weir_core::gossip::Claim;
 use weir_core::replica::ReplicaId;
 use weir_core::table::CapacityLoss;
+
+use super::state::World;
+use crate::checks::eviction::{Released, check_kept};
+use crate::checks::oracle::Violation;
+use crate::cluster::flood;
 
 /// A replica that is gone is remembered for so long even if nothing is left of it: 60 s, and the time that
 /// its death takes to be noticed.

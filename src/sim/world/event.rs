@@ -1,11 +1,13 @@
 //! The events of a simulation, and the membership messages in transit.
 
-use crate::cluster::bounded_node::News;
-use crate::cluster::flood::Flood;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
 use weir_core::replica::ReplicaId;
 use weir_core::{KeyHash, RowKey};
+
+use crate::cluster::bounded_node::News;
+use crate::cluster::flood::Flood;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Event {

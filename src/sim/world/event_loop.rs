@@ -1,5 +1,8 @@
 //! Processes events in the order of their times, and transmits the resulting frames.
 
+use std::cmp::Reverse;
+use std::time::Duration;
+
 use super::config::Sabotage;
 use super::event::Event;
 use crate::checks::eviction::{Judge, Touched};
@@ -7,8 +10,6 @@ use crate::checks::oracle::Violation;
 use crate::checks::trace::describe;
 use crate::cluster::node::index_of;
 use crate::world::state::World;
-use std::cmp::Reverse;
-use std::time::Duration;
 
 /// Datagrams that a socket holds for a node that stands still. The rest is lost.
 const UNREAD_MAX: usize = 64;

@@ -1,12 +1,13 @@
 //! Starts and ends the exchanges of admitted requests.
 
+use weir_core::decide::{Charge, Decision, Outcome};
+use weir_core::lease::Permit;
+
 use super::event::Event;
 use super::state::World;
 use crate::checks::oracle::Violation;
 use crate::requests::request::Exchange;
 use crate::requests::slots::Held;
-use weir_core::decide::{Charge, Decision, Outcome};
-use weir_core::lease::Permit;
 
 impl World {
     /// Records the final decision of a request, and keeps its slots and holds for as long as its exchange lasts.

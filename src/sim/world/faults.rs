@@ -1,15 +1,16 @@
 //! Injects and heals faults.
 
+use std::time::Duration;
+
+use rand::Rng;
+use weir_core::gossip::codec::DeltaRow;
+
 use super::event::Event;
 use crate::cluster::fault::Fault;
-use crate::cluster::flood;
-use crate::cluster::flood::Flood;
+use crate::cluster::flood::{self, Flood};
 use crate::cluster::network::Link;
 use crate::cluster::node::Node;
 use crate::world::state::World;
-use rand::Rng;
-use std::time::Duration;
-use weir_core::gossip::codec::DeltaRow;
 
 impl World {
     /// Makes a fault happen now; one that cannot (a dead node cannot crash) does not count as happened.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
+use weir_core::SyncMode;
 
 use super::event::Event;
 use super::state::World;
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::Fault;
-use weir_core::SyncMode;
 
 /// A leaver waits so long for acknowledgements and its heir.
 const LEAVES_WITHIN: Duration = Duration::from_secs(3);

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::config::Sabotage;
-use super::state::World;
-use crate::cluster::bounded_node::Heard;
 use weir_core::UnixMillis;
 use weir_core::bounded::{EstateRecord, RosterRecord};
 use weir_core::gossip::codec::{Body, TransferKind, decode};
+
+use super::config::Sabotage;
+use super::state::World;
+use crate::cluster::bounded_node::Heard;
 
 impl World {
     pub(crate) fn sabotage(&self) -> Option<Sabotage> {

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::decide::{Charge, Decision, Outcome};
+use weir_core::gossip::Replication;
+use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 use super::config::WorldConfig;
 use super::event::{Event, Post};
@@ -17,9 +20,6 @@ use crate::cluster::fault::FaultReport;
 use crate::cluster::network::Network;
 use crate::cluster::node::{Clock, Node, NodeConfig, address};
 use crate::requests::waiting::Waits;
-use weir_core::decide::{Charge, Decision, Outcome};
-use weir_core::gossip::Replication;
-use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 /// Lines of trace kept for a failure.
 const TRACE_MAX: usize = 4_000;

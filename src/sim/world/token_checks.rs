@@ -1,9 +1,10 @@
 //! Checks that nodes in bounded mode neither create tokens nor spend them twice.
 
-use super::state::World;
-use crate::checks::oracle::Violation;
 use weir_core::RowKey;
 use weir_core::gossip::codec::{Body, decode};
+
+use super::state::World;
+use crate::checks::oracle::Violation;
 
 impl World {
     /// A bounded row consumed what it admitted and granted, no more and no less: nothing leaks, whatever was

@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use self::writer::Writer;
+use writer::Writer;
 
 /// The longest wait for the last lines at shutdown.
 pub const FINAL_FLUSH: Duration = Duration::from_secs(2);

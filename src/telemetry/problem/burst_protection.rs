@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-
 use weir_rules::{LinkHealth, LinkState};
 
 use super::finding::{Finding, Urgency};

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded;
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, judge};
+use cluster_tests::cluster::bounded::{self, WINDOWS_MAX, assert_used, judge};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 

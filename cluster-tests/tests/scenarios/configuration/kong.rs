@@ -3,9 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::binary;
 use cluster_tests::http_client::fetch;
-use cluster_tests::{Answer, Cluster, DEADLINE, Window, wait_until};
+use cluster_tests::{Answer, Cluster, DEADLINE, Window, binary, wait_until};
 use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -2,8 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use cluster_tests::api_server::Name;
-use cluster_tests::api_server::{Server, kubeconfig};
+use cluster_tests::api_server::{Name, Server, kubeconfig};
 use cluster_tests::clients::load_balancer::Endpoints;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::host::clock;

@@ -1,7 +1,8 @@
 //! One table of rules and faults gives the same decisions on the gateway, forward auth and `/v1/check`.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+use std::sync::atomic::AtomicU16;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use cluster_tests::clients::raw_connection::Connection;

@@ -5,8 +5,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use cluster_tests::clients::probes;
-use cluster_tests::clients::probes::{BAN_RULE, take_exactly};
+use cluster_tests::clients::probes::{self, BAN_RULE, take_exactly};
 use cluster_tests::clients::raw_connection::Connection;
 use cluster_tests::upstream::DELAY_HEADER;
 use cluster_tests::{Cluster, DEADLINE, binary, wait_until};

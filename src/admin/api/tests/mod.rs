@@ -1,9 +1,20 @@
 //! Tests the endpoints against a fake node.
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use http::header::{ALLOW, AUTHORIZATION, HOST, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use weir_core::decide::{Adjustment, Charge, Limiter};
+use weir_core::gossip::AuditReading;
+use weir_core::readings::{RowCount, RowCounts};
+use weir_core::replica::{Generation, NodeId, ReplicaId};
+use weir_core::table::RowRef;
+use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, UnixMillis};
+use weir_telemetry::metrics::{Metric, gauge};
 
 use super::handlers::Api;
 use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, limits_shown};
@@ -16,16 +27,6 @@ use crate::views::{
     RuleSource, RuleView, SelfView,
 };
 use crate::{LimitsChange, Node, Refused};
-use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full};
-use weir_core::decide::{Adjustment, Charge, Limiter};
-use weir_core::gossip::AuditReading;
-use weir_core::readings::{RowCount, RowCounts};
-use weir_core::replica::{Generation, NodeId, ReplicaId};
-use weir_core::table::RowRef;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, UnixMillis};
-use weir_telemetry::metrics::{Metric, gauge};
 
 mod usage_rows;
 

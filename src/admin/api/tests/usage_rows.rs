@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::*;
-use crate::limits::counter_rows::Sweeps;
-use crate::limits::usage_rows as metered;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use weir_core::clients::{ClientId, OverrideKind, RuleTraits, family_id};
 use weir_core::decide::{Amendment, Outcome};
 use weir_core::{Period, Windows};
+
+use super::*;
+use crate::limits::counter_rows::Sweeps;
+use crate::limits::usage_rows as metered;
 
 const PLANS: [&str; 5] = [
     "4/minute",

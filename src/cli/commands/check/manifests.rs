@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use serde_json::json;
+use weir_config::Config;
+use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
 
 use crate::args::CheckArgs;
 use crate::config::text_file::read_foreign_input;
 use crate::output::{complain, print, print_json};
-use weir_config::Config;
-use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
 
 /// Far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;

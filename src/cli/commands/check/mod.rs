@@ -8,14 +8,14 @@ mod manifests;
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
+use weir_config::{Config, ConfigError, Origin};
+use weir_kong::Summary;
+use weir_telemetry::clock::wall_clock;
 
 use crate::args::CheckArgs;
 use crate::config::UnknownVariables;
 use crate::config::host_checks::Inspection;
 use crate::output::{complain, print, print_json};
-use weir_config::{Config, ConfigError, Origin};
-use weir_kong::Summary;
-use weir_telemetry::clock::wall_clock;
 
 /// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings go to standard error, and so
 /// does what became of Kong's routes; only with `--strict` that changes something about it.

@@ -1,15 +1,16 @@
 //! `weir limits bans` and `weir limits unban`.
 
-use super::format::{path_of, show_change, truncated_table};
 use std::collections::HashMap;
 
-use super::{format::show, peers};
-use crate::args::LimitsArgs;
-use crate::terminal::table;
 use http::Method;
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
 use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::plain;
+
+use super::format::{path_of, show, show_change, truncated_table};
+use super::peers;
+use crate::args::LimitsArgs;
+use crate::terminal::table;
 
 /// Prints up to `count` active bans.
 pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {

@@ -1,14 +1,15 @@
 //! The commands that change or list the runtime limits of single clients, and `weir limits ban`.
 
+use http::Method;
+use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
+use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
+use weir_core::text::plain;
+
 use super::format::{path_of, show, truncated_table};
 use super::units::Units;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::complain;
 use crate::terminal::table;
-use http::Method;
-use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
-use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
-use weir_core::text::plain;
 
 const FEATURE: &str = "changes for single clients";
 

@@ -1,5 +1,11 @@
 //! Dispatches the subcommands of `weir limits`.
 
+use http::Method;
+use weir_admin::views::{
+    ClientReport, LimitsView, OverrideRequest, PreviewView, ResetRequest, ResetView, RuleView, WindowsRequest,
+};
+use weir_client::admin::unsupported;
+
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
 use crate::commands::limits::format::{path_of, show, show_change};
 use crate::commands::limits::lookup::of_client;
@@ -8,11 +14,6 @@ use crate::commands::limits::units::Units;
 use crate::commands::limits::{bans, client_overrides, top};
 use crate::output::complain;
 use crate::terminal;
-use http::Method;
-use weir_admin::views::{
-    ClientReport, LimitsView, OverrideRequest, PreviewView, ResetRequest, ResetView, RuleView, WindowsRequest,
-};
-use weir_client::admin::unsupported;
 
 /// Shows or changes limits through the node at `--admin`.
 ///

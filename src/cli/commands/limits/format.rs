@@ -1,12 +1,13 @@
 //! The output, amounts and request paths that the subcommands of `weir limits` share.
 
+use comfy_table::Table;
+use serde::Serialize;
+use weir_admin::views::LimitView;
+
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::Units;
 use crate::output::{print, print_json};
 use crate::terminal::text;
-use comfy_table::Table;
-use serde::Serialize;
-use weir_admin::views::LimitView;
 
 pub(super) fn show(
     args: &LimitsArgs,

@@ -1,13 +1,15 @@
 //! Formats the output of `weir limits show`: one client's usage, and the outcome of its next request.
 
+use std::time::Duration;
+
+use weir_admin::status::lasting;
+use weir_admin::views::{ClientReport, ClientWindowView, LimitView};
+use weir_core::text::plain;
+
 use crate::commands::limits::client_overrides;
 use crate::commands::limits::format::{reset_of, used};
 use crate::commands::limits::units::Units;
 use crate::terminal::{table, text};
-use std::time::Duration;
-use weir_admin::status::lasting;
-use weir_admin::views::{ClientReport, ClientWindowView, LimitView};
-use weir_core::text::plain;
 
 /// Describes what the next request of a client would meet.
 fn verdict(view: &ClientReport) -> String {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use http::Method;
 use tokio::task::JoinSet;
+use weir_admin::views::{NodeState, NodeView, PeersView};
 use weir_client::admin::AdminClient;
 
 use crate::args::AdminNode;
-use weir_admin::views::{NodeState, NodeView, PeersView};
 
 /// How many other nodes are asked, and how long they may take: it is a help, and nobody waits for it.
 const PEERS_MAX: usize = 16;

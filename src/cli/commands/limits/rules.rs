@@ -1,15 +1,17 @@
 //! Lists and changes the limits of whole rules, and formats the results of changes, dry runs and resets.
 
-use crate::args::LimitsArgs;
-use crate::commands::limits::format::{amount, path_of, show};
-use crate::commands::limits::units::Units;
-use crate::terminal::{table, text};
-use http::Method;
 use std::time::Duration;
+
+use http::Method;
 use weir_admin::views::{PreviewView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest};
 use weir_client::admin::AdminClient;
 use weir_core::text::plain;
 use weir_core::{LimitKind, SyncMode, WindowLimit};
+
+use crate::args::LimitsArgs;
+use crate::commands::limits::format::{amount, path_of, show};
+use crate::commands::limits::units::Units;
+use crate::terminal::{table, text};
 
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -169,8 +171,9 @@ fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_admin::views::ChangeView;
+
+    use super::*;
 
     fn rule() -> RuleView {
         RuleView {

@@ -6,16 +6,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::format::{is_window, reset_of, used};
-use super::peers;
-use super::units::Units;
-use crate::args::AdminNode;
-use crate::terminal::{Shown, table, text};
 use http::{Method, StatusCode};
 use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, RankedView};
 use weir_client::admin::AdminClient;
 use weir_client::http::success;
 use weir_core::text::plain;
+
+use super::format::{is_window, reset_of, used};
+use super::peers;
+use super::units::Units;
+use crate::args::AdminNode;
+use crate::terminal::{Shown, table, text};
 
 /// The ranking of one node, with what others add to it.
 struct Ranking {

@@ -3,16 +3,17 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::task::{Context, Waker};
 
-use super::*;
-use crate::crypto::seal::Envelope;
-use crate::membership::task::MembershipCommand;
-use crate::transport::socket::BoundSocket;
 use weir_core::bounded::{EstateRecord, RosterConfig, RosterRecord};
 use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::gossip::ReplicationConfig;
 use weir_core::membership::ModeVersion;
 use weir_core::replica::Generation;
 use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+
+use super::*;
+use crate::crypto::seal::Envelope;
+use crate::membership::task::MembershipCommand;
+use crate::transport::socket::BoundSocket;
 
 const DATAGRAM_BYTES: usize = 1_200;
 

@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
-use super::*;
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
@@ -25,6 +24,8 @@ use weir_core::decide::{Charge, Outcome};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::Generation;
 use weir_core::{Hits, KeyHash, Now, Rule, Significance, UnixMillis};
+
+use super::*;
 
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 const KEYS: u64 = 20;

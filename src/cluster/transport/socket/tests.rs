@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::*;
-use crate::crypto::keyring::{GossipKey, Keyring};
 use rand::SeedableRng;
 use weir_core::replica::Generation;
+
+use super::*;
+use crate::crypto::keyring::{GossipKey, Keyring};
 
 const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 

@@ -1,8 +1,9 @@
 //! HTTP Basic authentication against the users of an htpasswd file.
 
+use std::sync::Arc;
+
 use http::HeaderValue;
 use serde_json::{Value, json};
-use std::sync::Arc;
 use weir_auth::HtpasswdUser;
 
 /// The users that may call a route. They are not consumers.

@@ -1,11 +1,13 @@
 //! Authorization of requests by an external HTTP service.
 
-use crate::text::format::text;
+use std::fmt;
+use std::time::Duration;
+
 use http::uri::PathAndQuery;
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
-use std::fmt;
-use std::time::Duration;
+
+use crate::text::format::text;
 
 /// A subrequest that must succeed before a request is counted and forwarded.
 #[derive(Clone, PartialEq, Eq)]

@@ -1,8 +1,10 @@
 //! The settings of a route to an LLM API.
 
-use crate::text::scalars::{Wrong, invalid};
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::text::scalars::{Wrong, invalid};
 
 /// The `llm` settings of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]

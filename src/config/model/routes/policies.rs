@@ -1,8 +1,7 @@
 //! The policies that a route can set, or inherit from `all_routes`.
 
-use std::time::Duration;
-
 use std::net::IpAddr;
+use std::time::Duration;
 
 use http::{HeaderName, Method, StatusCode};
 use ipnet::IpNet;

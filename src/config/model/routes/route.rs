@@ -4,13 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
+use weir_auth::AuthConfig;
 
 use super::changes::{HeaderChanges, QueryChanges, ResponseChanges};
 use super::pattern::{Pattern, Replacement};
 use super::policies::RouteTerms;
 use super::template::Template;
 use crate::request::path::EscapedSlashes;
-use weir_auth::AuthConfig;
 
 /// How requests are compared with routes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

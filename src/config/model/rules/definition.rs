@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use super::selector::Selector;
 use weir_rules::{Hits, KeyPart, Period, Rule, TokenCost, Who};
+
+use super::selector::Selector;
 
 /// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
 ///

@@ -1,7 +1,6 @@
 //! The request headers that rules read.
 
 use http::HeaderName;
-
 use weir_rules::{CountBy, Rule, Who};
 
 /// Returns the headers by which `rule` selects, counts or charges requests, each with the key that names it.

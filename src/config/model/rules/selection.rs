@@ -6,11 +6,12 @@
 use std::collections::HashSet;
 use std::net::IpAddr;
 
+use weir_auth::Consumer;
+use weir_rules::{CountBy, Missing, RuleScope, Who, family_name};
+
 use super::definition::RuleDefinition;
 use super::selector::Selector;
 use crate::Config;
-use weir_auth::Consumer;
-use weir_rules::{CountBy, Missing, RuleScope, Who, family_name};
 
 /// The result of the lists of one rule for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::model::routes::llm::model_pattern;
 use weir_rules::{RuleError, Who, is_model_match};
+
+use crate::model::routes::llm::model_pattern;
 
 /// Selects requests by one fact.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use http::StatusCode;
+use weir_auth::pem::PemSource;
 
 use super::load_balancing::Balance;
-use weir_auth::pem::PemSource;
 
 /// One upstream: a named set of servers that do the same.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,10 @@ mod tables;
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use weir_rules::{
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
+    WithoutShare,
+};
 
 use super::json_schema::{json_of, json_schema};
 use crate::Config;
@@ -16,10 +20,6 @@ use crate::schema::setting::{Absent, Key, Settings};
 use crate::schema::values::{Values, share};
 use crate::sections::root::ROOT;
 use crate::tests::examples;
-use weir_rules::{
-    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
-    WithoutShare,
-};
 
 /// No key is like it, so that the readers answer with all that they know.
 const UNKNOWN: &str = "a-key-that-no-section-will-ever-have";

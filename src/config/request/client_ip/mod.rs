@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use http::{HeaderMap, HeaderName, header};
 use ipnet::IpNet;
 
-use self::forwarded::{bare_node, elements};
 use crate::model::proxy::ClientIpHeader;
+use forwarded::{bare_node, elements};
 
 /// The de-facto list of addresses a request came through, nearest hop last.
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");

@@ -16,6 +16,7 @@ use http::uri::PathAndQuery;
 use thiserror::Error;
 
 use parameters::has_dot_parameter;
+
 pub use parameters::{last_parameter, parameter_readings, without_parameters};
 pub use request_path::RequestPath;
 pub use upstream_path::Written;

@@ -2,13 +2,13 @@
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
+use weir_rules::UnixMillis;
 
 use super::values::credential_hash;
 use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Element, Found, Section};
 use crate::text::scalars::{Wrong, wrong};
-use weir_auth::{Consumer, CredentialHash, CredentialKind, KeyExpiries};
-use weir_rules::UnixMillis;
 
 /// Reads the keys of `consumer`, and adds those that expire to `expiries`.
 pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Vec<Found<CredentialHash>> {
@@ -64,11 +64,11 @@ pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
+    use weir_auth::{Directory, Presentation, Source, Unproven};
 
     use super::*;
     use crate::Config;
     use crate::load::layer::Layer;
-    use weir_auth::{Directory, Presentation, Source, Unproven};
 
     /// `date -ud 2030-01-31 +%s`, in milliseconds.
     const EXPIRY: u64 = 1_896_048_000_000;

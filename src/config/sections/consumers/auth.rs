@@ -1,6 +1,8 @@
 //! The key `auth`: where a route finds credentials, and which consumers may call it.
 
 use serde_json::{Value, json};
+use weir_auth::{AuthConfig, Source, TokenTerms, TokenTimes};
+use weir_rules::{RuleError, Who};
 
 use super::claims;
 use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
@@ -10,8 +12,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::text::format::{text, text_or};
 use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
-use weir_auth::{AuthConfig, Source, TokenTerms, TokenTimes};
-use weir_rules::{RuleError, Who};
 
 /// Reads how requests prove whom they are from: `on` for the usual ways, `off` for none, or a section. `None` when it is
 /// absent.

@@ -1,10 +1,10 @@
 //! The key `claims` of a JWT issuer or a route.
 
 use serde_json::{Map, Value};
+use weir_auth::RequiredClaim;
 
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, wrong};
-use weir_auth::RequiredClaim;
 
 /// Issuer URLs of managed Kubernetes clusters exceed the 128 bytes of a consumer name.
 const VALUE_BYTES_MAX: usize = 512;

@@ -1,6 +1,7 @@
 //! Reads and serializes `consumers` and `consumer_groups`.
 
 use serde_json::{Map, Value, json};
+use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
 
 use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
 use super::{api_keys, issuers};
@@ -9,7 +10,6 @@ use crate::schema::forms::REDACTED;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, Uses, cited, unique};
 use crate::text::scalars::shown;
-use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
 
 /// Most consumers: a node searches them by their keys, and reads them at once.
 const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;

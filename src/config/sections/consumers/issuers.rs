@@ -1,9 +1,9 @@
 //! The key `tokens` of a consumer: its JWT issuers.
 
 use serde_json::{Value, json};
+use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
 
-use super::claims;
-use super::claims::claim_value;
+use super::claims::{self, claim_value};
 use super::settings::ALGORITHMS;
 use super::values::listed;
 use crate::diagnostics::error::Report;
@@ -11,7 +11,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Uses, unique};
 use crate::sections::syntax::{path, pem};
 use crate::text::scalars::{Wrong, reject_placeholder, shown, word, wrong};
-use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
 
 /// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;

@@ -1,8 +1,9 @@
 //! Parses consumer names, group names and credentials.
 
-use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
 use serde_json::Value;
 use weir_auth::CredentialHash;
+
+use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
 
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
 pub(super) const NAME_BYTES_MAX: usize = 128;

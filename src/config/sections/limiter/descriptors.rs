@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
+use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 use super::ratelimit as keys;
 use crate::Config;
@@ -16,7 +17,6 @@ use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
 use crate::text::scalars::{Wrong, shown, wrong};
-use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 /// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
 const TEXT_BYTES_MAX: usize = 256;

@@ -1,9 +1,9 @@
 //! The section `limits`: settings shared by all rules.
 
 use serde_json::json;
+use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
 
-use super::snapshot;
-use super::snapshot::SNAPSHOT;
+use super::snapshot::{self, SNAPSHOT};
 use crate::diagnostics::error::Report;
 use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
 use crate::schema::forms::WHO;
@@ -11,10 +11,8 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
 use crate::sections::rules::json::listed;
-use crate::sections::rules::selectors::Everywhere;
-use crate::sections::rules::selectors::everywhere;
+use crate::sections::rules::selectors::{Everywhere, everywhere};
 use crate::sections::syntax::{overflow, rule_text};
-use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
 
 pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .means(

@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use weir_rules::SyncMode;
 
 use super::descriptors;
 use crate::Config;
@@ -18,7 +19,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Anything, Boolean, Integer, Keys, List, ListOfKeys, Text, Words};
 use crate::sections::replication::sync::MODES;
 use crate::text::scalars::{secret, socket_addr};
-use weir_rules::SyncMode;
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
     .means("Plaintext listen address. Requires `token` or `insecure` unless loopback.")

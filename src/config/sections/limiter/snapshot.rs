@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use weir_rules::SyncMode;
+
 use crate::diagnostics::error::{At, Report};
 use crate::model::limits::{KEPT_WINDOW_MIN, LimitsConfig, SnapshotConfig};
 use crate::model::replication::SyncConfig;
@@ -11,7 +13,6 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Duration as Between, Text};
 use crate::sections::syntax::path;
-use weir_rules::SyncMode;
 
 static PATH: Setting<PathBuf> = key("path", Text(&FILE))
     .means("Snapshot file; one per node.")

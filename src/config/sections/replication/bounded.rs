@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use weir_rules::{WithoutShare, token_wait};
 
 use crate::diagnostics::error::{Report, did_you_mean};
 use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
@@ -11,7 +12,6 @@ use crate::schema::setting::{Setting, Settings, key, section};
 use crate::schema::values::Values::{Boolean, Duration as Between, Either, Integer, Words};
 use crate::text::format::{text, text_or};
 use crate::text::scalars::{Wrong, shown, wrong};
-use weir_rules::{WithoutShare, token_wait};
 
 impl BoundedConfig {
     /// Returns the longest wait for tokens while the slowest peer has this round-trip time.

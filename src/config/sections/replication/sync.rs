@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
 
 use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
@@ -11,7 +12,6 @@ use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Integer
 use crate::schema::values::share;
 use crate::sections::syntax::sync_mode;
 use crate::text::format::text;
-use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
 
 /// How a rule is kept, in the cluster or by itself.
 pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];

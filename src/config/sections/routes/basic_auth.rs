@@ -1,10 +1,11 @@
 //! The key `basic_auth`: HTTP Basic authentication against the lines of an htpasswd file.
 
+use weir_auth::HtpasswdUser;
+
 use super::values::one_line;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, wrong};
-use weir_auth::HtpasswdUser;
 
 /// Larger directories belong in consumers or behind `external_auth`.
 const USERS_MAX: usize = 10_000;

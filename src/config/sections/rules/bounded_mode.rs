@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use weir_rules::{SyncMode, WindowLimit};
+
 use crate::Config;
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::Found;
-use weir_rules::{SyncMode, WindowLimit};
 
 /// Above this, a crash costs its part of the limit for longer than operators wait.
 pub const LONG_WINDOW: Duration = Duration::from_secs(3600);

@@ -1,12 +1,13 @@
 //! The counter key of a rule: `by`, `missing`, `ipv4_prefix` and `ipv6_prefix`.
 
+use weir_rules::{CountBy, Missing};
+
 use super::settings as keys;
 use crate::diagnostics::error::{Report, did_you_mean};
 use crate::schema::section_reader::Section;
 use crate::sections::syntax::count_by;
 use crate::text::scalars::{Wrong, invalid, shown};
 use crate::tree::Node;
-use weir_rules::{CountBy, Missing};
 
 /// What the keys say.
 pub(crate) struct By {

@@ -3,11 +3,11 @@
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde_json::{Value, json};
+use weir_rules::DeniedAnswer;
 
 use crate::schema::section_reader::Section;
 use crate::sections::routes::values::{changed_header, header_value};
 use crate::text::scalars::{Wrong, integer, wrong};
-use weir_rules::DeniedAnswer;
 
 /// Longest message: a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
+use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 use super::{settings as keys, token_costs};
 use crate::diagnostics::error::{At, Report};
@@ -13,7 +14,6 @@ use crate::sections::names::Names;
 use crate::sections::routes::values::{matched_header, method};
 use crate::sections::syntax::{hits, rule_text};
 use crate::text::scalars::Wrong;
-use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 /// What a rule says of the hits of its requests.
 pub(crate) struct WrittenHits {

@@ -1,12 +1,12 @@
 //! Serializes rules, as in the file and as input of the cluster digest.
 
 use serde_json::{Value, json};
+use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 use super::{limit_kinds, options, token_costs};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selector::Selector;
 use crate::text::format::period_text;
-use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.
 pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {

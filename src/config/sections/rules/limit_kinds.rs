@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 use super::settings as keys;
 use super::token_costs::in_unit;
@@ -11,7 +12,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::syntax::window_limit;
 use crate::text::format::{period_text, text};
 use crate::text::scalars::{duration, integer};
-use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 /// The keys that this module reads and writes.
 pub(crate) const KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];

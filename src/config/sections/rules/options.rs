@@ -1,6 +1,7 @@
 //! The algorithm, shadow mode, response headers and failure policy of a rule.
 
 use serde_json::{Map, Value, json};
+use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 use super::{denied, hits, settings as keys};
 use crate::diagnostics::suggestions;
@@ -8,7 +9,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::replication::bounded::without_share;
 use crate::sections::syntax::{overflow, rule_text};
 use crate::text::scalars::Wrong;
-use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 /// Reads the options of a rule that is decided by `mode`.
 pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits) -> RuleOptions {

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
+
 use super::bounded_mode::SHARED_IN_BOUNDED;
 use super::hits::WrittenHits;
 use super::positions::{Places, Written};
@@ -13,7 +15,6 @@ use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::{Names, unique_name};
 use crate::text::scalars::{Wrong, invalid};
-use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
 /// What takes the place of a rule for some.
 pub(crate) struct Override {

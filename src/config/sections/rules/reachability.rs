@@ -2,6 +2,9 @@
 
 use std::collections::HashMap;
 
+use weir_auth::Source;
+use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
+
 use super::positions::Written;
 use super::selectors::Everywhere;
 use crate::diagnostics::error::{At, Report, did_you_mean};
@@ -11,8 +14,6 @@ use crate::model::rules::definition::RuleDefinition;
 use crate::model::rules::selection::sees_all_of;
 use crate::model::rules::selector::Selector;
 use crate::schema::section_reader::Found;
-use weir_auth::Source;
-use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 
 /// What rules may apply to.
 #[derive(Clone, Copy)]

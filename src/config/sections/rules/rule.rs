@@ -1,5 +1,7 @@
 //! Reads one rule with its scope and tiers. Optional settings have their defaults in [`Rule::new`].
 
+use weir_rules::{Period, Rule, RuleScope, SyncMode};
+
 use super::positions::{Places, Written};
 use super::{count_by, hits, options, overrides, selectors, token_costs, windows};
 use crate::diagnostics::error::Report;
@@ -10,7 +12,6 @@ use crate::schema::section_reader::Section;
 use crate::sections::names::{Names, unique_name};
 use crate::sections::syntax::{rule_text, sync_mode};
 use crate::text::scalars::{Wrong, boolean, plain_name};
-use weir_rules::{Period, Rule, RuleScope, SyncMode};
 
 /// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
 pub(crate) fn read(

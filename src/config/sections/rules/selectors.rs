@@ -1,5 +1,7 @@
 //! The keys `for`, `exempt`, `deny` and `one_of` of a rule, and the global `exempt` and `deny` lists.
 
+use weir_rules::{RuleError, Who};
+
 use crate::diagnostics::error::Report;
 use crate::model::rules::selector::Selector;
 use crate::request::path::EscapedSlashes;
@@ -7,7 +9,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::sections::routes::values::exact_path;
 use crate::text::scalars::{Wrong, plain_name, shown, wrong};
-use weir_rules::{RuleError, Who};
 
 /// Longest text that names somebody, in bytes: a header's value may be a token.
 const WHO_BYTES_MAX: usize = 1024;

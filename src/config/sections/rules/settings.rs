@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
+use weir_rules::Hits;
+
 use crate::schema::forms::{
     COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, REFERENCE,
     VALUE, WHO, WINDOW,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
-use crate::schema::values::Values;
 use crate::schema::values::Values::{
-    Boolean, ByName, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words,
+    self, Boolean, ByName, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words,
 };
 use crate::sections::replication::bounded::WITHOUT_SHARE_WORDS;
 use crate::sections::replication::sync::MODES;
-use weir_rules::Hits;
 
 pub(crate) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .means("IPv4 prefix length override.")

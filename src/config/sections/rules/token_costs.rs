@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use weir_rules::{Money, Price, RuleError, TokenCost};
 
 use super::settings::PRICE_MAX;
 use crate::diagnostics::error::Report;
 use crate::model::routes::llm::model_pattern;
 use crate::schema::section_reader::Section;
 use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
-use weir_rules::{Money, Price, RuleError, TokenCost};
 
 /// More than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -158,8 +158,9 @@ pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
 
 #[cfg(test)]
 mod tests {
-    use crate::Config;
     use weir_rules::{SyncMode, Tokens};
+
+    use crate::Config;
 
     fn read(hits: &str, more: &str) -> Result<Config, String> {
         let rule = format!("{{name: r, windows: 1M/day, hits: {{{hits}}}{more}}}");

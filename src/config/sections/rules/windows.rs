@@ -1,12 +1,13 @@
 //! The key `windows`, and its consistency with the limits in `limit_kinds`.
 
+use weir_rules::{SyncMode, WindowLimit};
+
 use super::token_costs::in_unit;
 use super::{bounded_mode, limit_kinds};
 use crate::diagnostics::error::Report;
 use crate::model::replication::BoundedConfig;
 use crate::schema::section_reader::{Found, Section};
 use crate::sections::syntax::rule_text;
-use weir_rules::{SyncMode, WindowLimit};
 
 /// Most windows of one rule: the six of the calendar, and room for as many of other lengths.
 const WINDOWS_MAX: usize = 12;

@@ -1,6 +1,7 @@
 //! The setting `node_id`: this node's name.
 
 use serde_json::json;
+use weir_rules::NodeId;
 
 use crate::diagnostics::error::{At, Origin, Report};
 use crate::model::surroundings::Surroundings;
@@ -9,7 +10,6 @@ use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, key};
 use crate::schema::values::Values::Text;
 use crate::text::scalars::{Wrong, shown, wrong};
-use weir_rules::NodeId;
 
 pub(crate) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .means("Unique node ID. Keep it stable across restarts.")

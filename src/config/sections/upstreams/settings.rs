@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, SERVER, STATUSES};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values;
 use crate::schema::values::Values::{
-    Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words,
+    self, Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words,
 };
 
 /// Statuses that tell of a server in trouble.

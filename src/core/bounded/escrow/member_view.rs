@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{SyncMode, UnixMillis};
+
 use super::super::record::RosterRecord;
 use super::super::roster::Roster;
 use super::modes::{AnnouncedMode, Modes};
 use crate::bounded::handoff::{EstateRecord, heir};
 use crate::replica::ReplicaId;
-use weir_rules::{SyncMode, UnixMillis};
 
 /// How long a leaver waits for one who may inherit to be called alive: the failure detector takes some heartbeats
 /// for that, and a share may be taken before. Less than the three seconds that a node has for its will.

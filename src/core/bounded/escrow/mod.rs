@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
+use weir_rules::{Now, Period, SyncMode, UnixMillis};
 
 use super::handoff::{Estate, EstateError, EstateRecord};
 use super::ineligibility::Blocked;
@@ -26,7 +27,6 @@ use super::share::ShareTable;
 use crate::decide::Limiter;
 use crate::replica::{NodeId, ReplicaId};
 use member_view::Sights;
-use weir_rules::{Now, Period, SyncMode, UnixMillis};
 
 pub use member_view::Sight;
 pub use modes::AnnouncedMode;

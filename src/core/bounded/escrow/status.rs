@@ -1,10 +1,11 @@
 //! The status of the roster, the shares and the handoffs, for operators.
 
+use weir_rules::{Period, Window};
+
 use super::super::roster::MemberStatus;
 use super::{Departure, Escrow};
 use crate::bounded::ineligibility::Blocked;
 use crate::replica::ReplicaId;
-use weir_rules::{Period, Window};
 
 /// Everything that an operator may ask about.
 #[derive(Clone, Debug, PartialEq, Eq)]

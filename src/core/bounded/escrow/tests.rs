@@ -2,12 +2,12 @@ use std::net::SocketAddr;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_rules::{KeyHash, Window};
 
 use super::modes::Modes;
 use super::*;
 use crate::bounded::MemberStatus;
 use crate::replica::Generation;
-use weir_rules::{KeyHash, Window};
 
 const SKEW: u64 = 500;
 const PERIOD_MS: u64 = 10_000;

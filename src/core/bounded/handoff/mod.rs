@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::safety_rules::InForce;
 use super::share::{Membership, affinity};
 use super::tokens::allowance;
 use crate::replica::ReplicaId;
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 /// What a replica publishes of wills: its own, and whose it has executed. One atomic versioned record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -1,8 +1,9 @@
 use std::sync::Arc;
 
+use weir_rules::{KeyHash, UnixMillis, Window};
+
 use crate::bounded::*;
 use crate::replica::{Generation, ReplicaId};
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 const WINDOW: Window = Window {
     start: UnixMillis(60_000),

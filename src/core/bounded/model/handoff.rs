@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use stateright::{Model, Property};
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::Membership;
 use super::{Part, holds, violates};
 use crate::bounded::handoff::{Estate, EstateRecord};
 use crate::bounded::safety_rules::Rules;
 use crate::replica::{Generation, ReplicaId};
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 const SAFE: &str = "never more than the limit is admitted";
 const KEPT: &str = "who left in order left an heir that owns its rights";

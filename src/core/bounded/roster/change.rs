@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::super::record::RosterRecord;
 use super::{DEPARTED_RETENTION, End, Roster, boot_of};
 use crate::replica::{Generation, NodeId, ReplicaId};
-use weir_rules::UnixMillis;
 
 impl Roster {
     pub(super) fn advance(&mut self, now: UnixMillis) {

@@ -13,12 +13,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::ineligibility::Blocked;
 use super::record::RosterRecord;
 use super::safety_rules::InForce;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
-use weir_rules::UnixMillis;
 
 /// How long a departed replica is remembered beyond need, so that a record which was on its way when it
 /// left cannot list it as a member again: longer than membership remembers the dead and what they said. Every life of a

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::{End, Roster, STARTS_MAX, boot_of};
 use crate::bounded::ineligibility::Blocked;
 use crate::replica::ReplicaId;
-use weir_rules::UnixMillis;
 
 /// In the order in which it is told.
 impl Roster {

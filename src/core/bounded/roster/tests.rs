@@ -1,7 +1,9 @@
+use std::time::Duration;
+
+use weir_rules::UnixMillis;
+
 use crate::bounded::*;
 use crate::replica::{Generation, ReplicaId};
-use std::time::Duration;
-use weir_rules::UnixMillis;
 
 const SKEW: u64 = 100;
 

@@ -1,7 +1,8 @@
 //! The token balance of one row in the counter table.
 
 use crate::bounded::tokens::Account;
-use crate::table::{Counters, RowRef};
+use crate::counters::Counters;
+use crate::table::RowRef;
 
 /// See the module.
 pub(crate) struct RowAccount<'a> {

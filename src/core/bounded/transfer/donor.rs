@@ -1,5 +1,8 @@
 //! Answers the token requests of peers. A grant is deducted before it is sent.
 
+use smallvec::SmallVec;
+use weir_rules::Now;
+
 use super::account::RowAccount;
 use crate::bounded::priority;
 use crate::bounded::tokens::{Answer, Ask};
@@ -9,8 +12,6 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
-use smallvec::SmallVec;
-use weir_rules::Now;
 
 impl Transfers {
     /// Answers `asker`. What is granted was deducted before this returns.

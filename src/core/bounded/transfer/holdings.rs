@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{Now, UnixMillis};
+
 use super::Known;
 use super::row_transfers::RowTransfers;
 use crate::bounded::share_source::Shares as _;
@@ -11,7 +13,6 @@ use crate::bounded::{ShareTable, replica_hash};
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
-use weir_rules::{Now, UnixMillis};
 
 /// A replica that has no share of a window yet decides within so long of its start, or not soon: what it needs
 /// to hear takes a round of gossip. Until then its lack of rights proves nothing.

@@ -21,9 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_rules::{RowKey, UnixMillis};
 
-use self::holdings::Holdings;
-use self::row_transfers::RowTransfers;
 use super::tokens::Answer;
 use crate::bounded::{ShareTable, replica_hash};
 use crate::gossip::codec::{Grant, Transfer, TransferKind};
@@ -33,7 +32,8 @@ use crate::gossip::rows::origin::{Origin, Origins};
 use crate::gossip::rows::row::RowState;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
-use weir_rules::{RowKey, UnixMillis};
+use holdings::Holdings;
+use row_transfers::RowTransfers;
 
 /// Totals of transfers since start, and what is under way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

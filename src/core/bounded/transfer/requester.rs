@@ -1,5 +1,10 @@
 //! Requests tokens from peers, ahead of demand or for waiting requests, and denies those once no peer has any.
 
+use std::time::Duration;
+
+use smallvec::SmallVec;
+use weir_rules::{Now, RowKey, UnixMillis};
+
 use super::row_transfers::{RowTransfers, Search};
 use crate::bounded::tokens::{Answer, Rights};
 use crate::bounded::transfer::{Known, Transfers};
@@ -8,9 +13,6 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::table::tokens::Short;
 use crate::table::{RowRef, RowView};
-use smallvec::SmallVec;
-use std::time::Duration;
-use weir_rules::{Now, RowKey, UnixMillis};
 
 /// A replica without a share of a window that has just begun first waits so long for its own: the roster decides
 /// when the window starts, and until then others' rights are not needed.

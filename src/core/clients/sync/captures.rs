@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use weir_rules::{Significance, SyncMode, UnixMillis};
 
 use super::{Body, Endpoint, decode, encode};
 use crate::clients::peer_query::{Answer, Question};
 use crate::decide::Limiter;
 use crate::gossip::codec::captures::captures;
-use weir_rules::{Significance, SyncMode, UnixMillis};
 
 /// A few seconds after the captures were made.
 const CAPTURED_AT: UnixMillis = UnixMillis(1_798_548_120_933);

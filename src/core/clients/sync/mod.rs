@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use weir_rules::Now;
 
 use super::ClientStore;
 use super::table::{ReadOptions, Stream};
 use crate::bounded::replica_hash;
 use crate::decide::Limiter;
 use crate::replica::ReplicaId;
-use weir_rules::Now;
 
 /// The start of each message, with the version of the format. Messages of chitchat start differently.
 const MAGIC: &[u8; 4] = b"wcl1";

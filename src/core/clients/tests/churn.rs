@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use weir_rules::{Identity, KeyHash, Now, Period, Rule, RuleId, UnixMillis};
 
 use super::record::{Profile, RETENTION, TierHistory};
 use super::table::{LOCAL, Stream, Table};
@@ -14,8 +15,6 @@ use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
 use crate::decide::Limiter;
 use crate::gossip::{Replication, ReplicationConfig};
-use weir_rules::{Identity, KeyHash, Now, Period, UnixMillis};
-use weir_rules::{Rule, RuleId};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const FAMILY: RuleId = RuleId(1);

@@ -4,6 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use proptest::prelude::*;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use weir_rules::{
+    Hits, Identity, KeyHash, Now, Period, RowKey, Rule, RuleId, Significance, SyncMode, UnixMillis,
+};
+
 use super::record::{Profile, TierHistory};
 use super::sync::{ClientSync, Endpoint, SyncContext};
 use super::table::Record;
@@ -11,11 +18,6 @@ use super::*;
 use crate::decide::{Charge, DenialReason, Limiter, Outcome};
 use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
-use proptest::prelude::*;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
-use weir_rules::{Hits, Identity, KeyHash, Now, Period, RowKey, Significance, SyncMode, UnixMillis};
-use weir_rules::{Rule, RuleId};
 
 /// The start of an hour.
 pub(super) const NOW: UnixMillis = UnixMillis(1_767_571_200_000);

@@ -20,15 +20,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use self::stage::{Plan, Stage};
-use self::state::{LeaseStatus, Request, State};
-use self::transitions::Transitions;
-use self::windows::WindowWait;
+use weir_rules::{Now, UnixMillis};
+
 use super::decision::{Charge, Decision, Due};
 use super::limiter::Limiter;
 use super::rules::compiled::RuleTable;
 use crate::lease::pool::Permit;
-use weir_rules::{Now, UnixMillis};
+use stage::{Plan, Stage};
+use state::{LeaseStatus, Request, State};
+use transitions::Transitions;
+use windows::WindowWait;
 
 pub use self::state::{AdmissionEnd, WaitLimits};
 

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use super::lease_place::LeasePlace;
 use super::state::AdmissionEnd;
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::rules::non_window::PoolEntry;
 use crate::lease::pool::{Claim, Permit, Queue};
-use smallvec::SmallVec;
 
 /// The stages in their order. Times are monotonic.
 #[derive(Debug)]

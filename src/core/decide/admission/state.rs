@@ -3,13 +3,14 @@
 use std::task::Waker;
 use std::time::Duration;
 
+use weir_rules::Now;
+
 use crate::decide::decision::{Charge, Decision};
 use crate::decide::limiter::Limiter;
 use crate::decide::rules::compiled::RuleTable;
 use crate::lease::window::participants::Lead;
 use crate::lease::window::size::peer_timeout;
 use crate::table::RowRef;
-use weir_rules::Now;
 
 /// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
 const LEASE_WAIT_TIMEOUTS: u32 = 3;

@@ -7,6 +7,8 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::task::Poll;
 use std::time::Duration;
 
+use weir_rules::Now;
+
 use super::stage::{Plan, Planned, PoolWait, QueueWait, Stage};
 use super::state::{AdmissionEnd, LeaseStatus, Request, State};
 use super::windows::WindowWait;
@@ -14,7 +16,6 @@ use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowSta
 use crate::decide::rules::non_window::{Gate, PoolEntry};
 use crate::lease::pool::{Claim, Progress, Queue, Wait};
 use crate::lease::window::participants::Lead;
-use weir_rules::Now;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);

@@ -9,11 +9,12 @@ mod structured;
 
 use std::cmp::Reverse;
 
+use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use weir_rules::Period;
+
 use super::decision::{Decision, DenialReason, Outcome, WindowState};
 use super::rules::active::Rules;
 use crate::number::header_value;
-use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
-use weir_rules::Period;
 
 pub use weir_rules::{HeaderSettings, HeaderStyle};
 

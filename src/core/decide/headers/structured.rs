@@ -65,11 +65,11 @@ pub(crate) fn string(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
+    use weir_rules::{HeaderSettings, HeaderStyle, Rule, Significance, SyncMode};
 
     use crate::decide::headers;
     use crate::decide::limiter::Limiter;
     use crate::decide::tests::{NOW, charge};
-    use weir_rules::{HeaderSettings, HeaderStyle, Rule, Significance, SyncMode};
 
     /// What a client gets after `requests` of a rule of this name.
     fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {

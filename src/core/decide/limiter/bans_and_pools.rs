@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, KeyHash, RowKey, UnixMillis};
+
 use super::Limiter;
 use crate::clients::OverrideKind;
 use crate::decide::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
@@ -11,7 +13,6 @@ use crate::decide::rules::non_window::Gate;
 use crate::decide::rules::window::WindowEntry;
 use crate::decide::window_check::{Step, seconds_until};
 use crate::lease::window::participants::Lead;
-use weir_rules::{Companion, KeyHash, RowKey, UnixMillis};
 
 /// An active ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

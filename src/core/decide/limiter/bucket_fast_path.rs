@@ -1,8 +1,9 @@
 //! The short path for the most common request under a token bucket: one rule, no other quota, and enough tokens on this node.
 
+use weir_rules::UnixMillis;
+
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision, Due};
-use weir_rules::UnixMillis;
 
 impl Limiter {
     /// Admits `charge` as an [`Admission`](crate::decide::Admission) would, if its only quota is a bucket and it needs no wait.

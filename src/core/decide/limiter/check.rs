@@ -5,6 +5,9 @@
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
+use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis};
+
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision, DenialReason, Due, Outcome};
 use crate::decide::denial::{denial, glance};
@@ -16,8 +19,6 @@ use crate::lease::window::participants::Lead;
 use crate::lease::window::size;
 use crate::table::Backoff;
 use crate::table::storage::slot::{Counts, Taking};
-use smallvec::SmallVec;
-use weir_rules::{SyncMode, UnixMillis};
 
 /// Times that a decision gives way to others that reserved before it. Those need a microsecond unless
 /// the scheduler takes them off their core; beyond this, it denies: early, never late.

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use weir_rules::{Overflow, Period, Rule, SyncMode, UnixMillis, Windows, WithoutShare};
+
 use super::Limiter;
 use crate::decide::fail_policy::Failing;
 use crate::decide::headers::HeaderNames;
 use crate::decide::rules::active::Rules;
 use crate::decide::rules::amendment::{Amended, Amendment};
 use crate::decide::rules::compiled::RuleTable;
-use weir_rules::{Overflow, Period, Rule, SyncMode, UnixMillis, Windows, WithoutShare};
 
 impl Limiter {
     /// The rules in force, by their places.

@@ -17,6 +17,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex};
 
+use arc_swap::{ArcSwap, Guard};
+use smallvec::SmallVec;
+use weir_rules::{Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
+
 use super::decision::{Charge, WindowState};
 use super::resets::ResetError;
 use super::rules::active::Rules;
@@ -26,9 +30,6 @@ use super::rules::non_window::Gate;
 use super::rules::window::WindowEntry;
 use crate::clients::{DeniedKeys, KeyNames};
 use crate::counters::Counters;
-use arc_swap::{ArcSwap, Guard};
-use smallvec::SmallVec;
-use weir_rules::{Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
 
 pub use self::bans_and_pools::{Ban, BanStats, KeyLoad};
 pub use self::usage::{Adjustment, KeyUsage};

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use http::{HeaderMap, Method};
+use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision, Due, Outcome, WindowState};
 use crate::decide::reservation::Reservation;
@@ -10,9 +14,6 @@ use crate::decide::window_check::Step;
 use crate::gossip::push::urgency::{Change, Urgency};
 use crate::lease::window::participants::Lead;
 use crate::table::storage::slot::Counts;
-use http::{HeaderMap, Method};
-use smallvec::SmallVec;
-use weir_rules::{Companion, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 /// A change of the usage of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use weir_rules::UnixMillis;
+
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision};
 use crate::decide::denial::{denial, fits_at};
@@ -11,7 +13,6 @@ use crate::decide::window_check::{Step, Stop};
 use crate::lease::window::participants::Lead;
 use crate::table::RowRef;
 use crate::table::tokens::Short;
-use weir_rules::UnixMillis;
 
 impl Limiter {
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::table::schedule::Start;
 use weir_rules::{Rule, RuleId, UnixMillis, Windows};
+
+use crate::table::schedule::Start;
 
 /// What was changed of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,10 +113,11 @@ impl Amended {
 
 #[cfg(test)]
 mod tests {
+    use weir_rules::{Hits, KeyHash, Significance, SyncMode};
+
     use super::*;
     use crate::decide::decision::Charge;
     use crate::decide::limiter::Limiter;
-    use weir_rules::{Hits, KeyHash, Significance, SyncMode};
 
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 

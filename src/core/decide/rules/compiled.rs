@@ -4,12 +4,17 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+use weir_rules::{
+    Algorithm, Companion, CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
+    WindowLimit,
+};
+
 use super::active::{Rules, is_same};
 use super::amendment::Starts;
 use super::non_window::{Gate, ban_state};
 use super::window::WindowEntry;
-use crate::clients;
-use crate::clients::{ClientId, ClientRules, Meter};
+use crate::clients::{self, ClientId, ClientRules, Meter};
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, WindowState};
 use crate::decide::fail_policy::Failing;
@@ -17,11 +22,6 @@ use crate::decide::headers::HeaderNames;
 use crate::decide::window_check::{Step, Steps};
 use crate::lease::window::participants::Lead;
 use crate::table::schedule::{Policy, Role, Schedule};
-use smallvec::SmallVec;
-use weir_rules::{
-    Algorithm, Companion, CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
-    WindowLimit,
-};
 
 /// The rules under one cluster-wide mode. Replaced as a whole.
 pub(crate) struct RuleTable {

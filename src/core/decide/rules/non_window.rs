@@ -3,6 +3,9 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use smallvec::SmallVec;
+use weir_rules::{Companion, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
+
 use super::window::WindowEntry;
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
@@ -12,8 +15,6 @@ use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape}
 use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading};
 use crate::table::register::Registers;
 use crate::table::schedule::{Policy, Role, Schedule};
-use smallvec::SmallVec;
-use weir_rules::{Companion, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const SLOT_RETRY: Duration = Duration::from_secs(1);

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicU64, fence};
 
+use arc_swap::{ArcSwapOption, Guard};
+use weir_rules::{Companion, KeyHash, Period, RuleId, SyncMode, UnixMillis, Window};
+
 use crate::decide::fail_policy::Failing;
 use crate::table::CounterTable;
 use crate::table::schedule::Schedule;
 use crate::table::sliding::Usage;
 use crate::table::storage::group::{Claim, Group};
-use arc_swap::{ArcSwapOption, Guard};
-use weir_rules::{Companion, KeyHash, Period, RuleId, SyncMode, UnixMillis, Window};
 
 /// One window of one rule.
 pub(crate) struct WindowEntry {

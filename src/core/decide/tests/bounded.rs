@@ -3,14 +3,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
-use crate::bounded::Shares;
-use crate::decide::*;
-use crate::table::RowRef;
 use proptest::prelude::*;
 use weir_rules::{
     Hits, KeyHash, Overflow, Period, RowKey, Rule, Significance, SyncMode, UnixMillis, Window, WithoutShare,
 };
+
+use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
+use crate::bounded::Shares;
+use crate::decide::*;
+use crate::table::RowRef;
 
 /// A share for each limit.
 struct ByLimit(HashMap<u64, u64>);

@@ -1,10 +1,10 @@
 //! Limits over billing periods.
 
 use jiff::Timestamp;
+use weir_rules::{Algorithm, HeaderSettings, SyncMode, UnixMillis};
 
 use super::tests::{charge, is_admitted, limiter, rule};
 use super::{HeaderNames, Limiter, headers};
-use weir_rules::{Algorithm, HeaderSettings, SyncMode, UnixMillis};
 
 fn at(text: &str) -> UnixMillis {
     let timestamp: Timestamp = text.parse().unwrap();

@@ -4,11 +4,11 @@ use std::sync::Barrier;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
-use weir_rules::Limit;
 
 use proptest::prelude::*;
 use weir_rules::{
-    Algorithm, CountBy, Hits, KeyHash, Overflow, Period, RowKey, Rule, SyncMode, UnixMillis, WithoutShare,
+    Algorithm, CountBy, Hits, KeyHash, Limit, Overflow, Period, RowKey, Rule, SyncMode, UnixMillis,
+    WithoutShare,
 };
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};

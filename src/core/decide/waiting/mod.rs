@@ -21,9 +21,10 @@ use std::task::{Context, Poll, Waker};
 use crossbeam_queue::SegQueue;
 use smallvec::SmallVec;
 
-pub(crate) use self::leases::Demand;
 use crate::table::tokens::Short;
 use crate::table::{RowRef, RowWatcher};
+
+pub(crate) use self::leases::Demand;
 
 /// Most that wait for one row: a hot key does not fill the room, and whoever comes later than so many would
 /// hardly be served within the time that requests wait.

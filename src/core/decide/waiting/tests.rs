@@ -1,6 +1,7 @@
 //! The laws of the waiting room.
 
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::task::Wake;
 use std::thread::{self, Thread};
 use std::time::Duration;

@@ -7,13 +7,13 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use weir_rules::RowKey;
 
 use super::{
     LeaseMessage, Verdict, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
 };
 use crate::lease::bucket::balance::Shape;
 use crate::replica::ReplicaId;
-use weir_rules::RowKey;
 
 /// Builds a JSON object of the named fields of a struct, and of additional entries.
 macro_rules! fields {

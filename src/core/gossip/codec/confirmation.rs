@@ -1,11 +1,11 @@
 //! Frames of version 4: confirmations of counts between replicas.
 
 use bincode::{Decode, Encode};
-
-use super::wire::WireReplica;
-use super::{COUNT_MAX, FrameError, wire};
-use crate::replica::ReplicaId;
 use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
+
+use super::wire::{self, WireReplica};
+use super::{COUNT_MAX, FrameError};
+use crate::replica::ReplicaId;
 
 /// The version of frames that carry confirmations.
 pub const FRAME_VERSION_CONFIRMATIONS: u8 = 4;
@@ -125,10 +125,10 @@ mod tests {
     use proptest::collection::vec;
     use proptest::option;
     use proptest::prelude::*;
+    use weir_rules::Window;
 
     use super::*;
     use crate::replica::Generation;
-    use weir_rules::Window;
 
     prop_compose! {
         fn confirmation()(

@@ -1,13 +1,13 @@
 //! Frames of version 5: lease messages, and the probes that measure round-trip times.
 
 use bincode::{Decode, Encode};
+use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
 
-use super::wire::WireReplica;
-use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX, wire};
+use super::wire::{self, WireReplica};
+use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX};
 use crate::lease::bucket::balance::Shape;
 use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, Refunds};
 use crate::replica::ReplicaId;
-use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
 
 /// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
 /// length or a condition with its layout.
@@ -383,10 +383,10 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
 mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
+    use weir_rules::Window;
 
     use super::*;
     use crate::replica::Generation;
-    use weir_rules::Window;
 
     const ROW: RowKey = RowKey {
         rule: RuleId(0x0807_0605_0403_0201),

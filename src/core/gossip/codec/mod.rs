@@ -15,10 +15,10 @@ mod tests;
 
 use bincode::{Decode, Encode};
 use thiserror::Error;
+use weir_rules::{RowKey, UnixMillis};
 
 use crate::bounded::{Answer, Ask};
 use crate::replica::ReplicaId;
-use weir_rules::{RowKey, UnixMillis};
 
 pub use confirmation::{
     CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, FRAME_VERSION_CONFIRMATIONS,

@@ -1,8 +1,7 @@
 //! The encoded size of a frame, for filling datagrams.
 
-use crate::replica::{NodeId, ReplicaId};
-
 use super::{DigestEntry, Grant, Transfer, TransferKind};
+use crate::replica::{NodeId, ReplicaId};
 
 /// Most bytes around the deltas of a frame that `sender` sends.
 #[must_use]

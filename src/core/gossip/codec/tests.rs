@@ -1,8 +1,8 @@
 use proptest::prelude::*;
+use weir_rules::{KeyHash, RuleId, Window};
 
 use super::*;
 use crate::replica::Generation;
-use weir_rules::{KeyHash, RuleId, Window};
 
 fn replicas() -> impl Strategy<Value = ReplicaId> {
     ("[a-z][a-z0-9-]{0,20}", any::<u64>()).prop_map(|(node, generation)| ReplicaId {

@@ -2,6 +2,7 @@
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bincode::{Decode, Encode};
+use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 use super::{
     Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError, GRANTS_MAX,
@@ -9,7 +10,6 @@ use super::{
 };
 use crate::bounded::{Answer, Ask};
 use crate::replica::{Generation, ReplicaId};
-use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 type WireConfig = Configuration<LittleEndian, Varint, Limit<FRAME_BYTES_MAX>>;
 

@@ -276,8 +276,9 @@ fn push_piece(laid: &mut Vec<Segment>, after: Version, to: Version, complete_at:
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn record(progress: &mut Progress<u64>, after: u64, to: u64, complete_at: u64) -> Vec<u64> {
         let rows = (after + 1..=to).map(|version| (version, version));

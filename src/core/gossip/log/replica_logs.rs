@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
+use weir_rules::{Now, UnixMillis};
+
 use super::progress::Progress;
 use super::version_log::{COMPACT_MIN, LogEntry, OriginIndex, VersionLog};
 use crate::gossip::codec::{Delta, DigestEntry, Interval, Received, Version};
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::rows::store::RowStore;
 use crate::table::RowRef;
-use weir_rules::{Now, UnixMillis};
 
 /// A stretch received out of order waits so long for what is in front of it before the owner is asked:
 /// reordering on one path is shorter, and a tick is longer.

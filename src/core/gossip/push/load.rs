@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::gossip::send::pacer::Pacer;
 use weir_rules::KeyHash;
+
+use crate::gossip::send::pacer::Pacer;
 
 /// Clusters up to this size never batch: a push costs them few datagrams.
 pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;

@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use weir_rules::{RuleId, Significance, SyncMode, UnixMillis};
+
 use super::urgency::{Change, Urgency};
 use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::replica_logs::Waiting;
 use crate::gossip::rows::store::RowStore;
 use crate::gossip::send::pacer::Pacer;
 use crate::table::{RowRef, RowView};
-use weir_rules::{RuleId, Significance, SyncMode, UnixMillis};
 
 /// Small counts of windows of at least this length are deferred instead of held back, because operators look them up.
 pub(crate) const LONG_WINDOW: Duration = Duration::from_secs(3600);

@@ -6,8 +6,7 @@
 
 use std::time::Duration;
 
-use crate::gossip::codec;
-use crate::gossip::codec::{Digest, DigestEntry, Interval, Received, Version};
+use crate::gossip::codec::{self, Digest, DigestEntry, Interval, Received, Version};
 use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::replica_logs::HeldLogs;
 use crate::gossip::log::version_log::OriginIndex;

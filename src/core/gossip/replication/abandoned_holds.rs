@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
+use weir_rules::{Companion, Now, RowKey};
+
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
-use weir_rules::{Companion, Now, RowKey};
 
 /// A node that has stalled, or that a new node has yet to hear of, keeps its holds for this long.
 const REFUND_AFTER: Duration = Duration::from_secs(10);

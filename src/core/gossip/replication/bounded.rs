@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use weir_rules::{Now, RowKey, UnixMillis};
+
 use super::Replication;
-use crate::bounded::{Answer, Ask};
-use crate::bounded::{Escrow, Logs, Outcome, ShareTable, transfer};
+use crate::bounded::{Answer, Ask, Escrow, Logs, Outcome, ShareTable, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
-use weir_rules::{Now, RowKey, UnixMillis};
 
 impl Replication {
     pub(super) fn handle_transfers(&mut self, sender: Option<OriginIndex>, transfers: &[Transfer], now: Now) {

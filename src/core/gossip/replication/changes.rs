@@ -1,12 +1,13 @@
 //! Takes in the rows that request threads changed or wait for.
 
+use weir_rules::{Companion, Now, SyncMode, UnixMillis};
+
 use super::Replication;
 use crate::gossip::push::load::UNBATCHED_NODES_MAX;
 use crate::gossip::push::unsent::{LONG_WINDOW, Stakes};
 use crate::gossip::push::urgency::{Change, Urgency};
 use crate::gossip::rows::row::RowState;
 use crate::table::{RowRef, RowView};
-use weir_rules::{Companion, Now, SyncMode, UnixMillis};
 
 /// Most changed rows taken in at once, so that frames from peers are not kept waiting.
 const CHANGES_MAX: usize = 1 << 14;

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-#[cfg(feature = "g-counter")]
-use crdts::{CmRDT, Dot, GCounter};
+use weir_rules::Now;
 
 use super::Replication;
 use crate::bounded::transfer::TransferStats;
@@ -14,7 +13,9 @@ use crate::gossip::status::{Claim, Kept, PeerStatus, ReplicationStats};
 use crate::lease::LeaseHealth;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
-use weir_rules::Now;
+
+#[cfg(feature = "g-counter")]
+use crdts::{CmRDT, Dot, GCounter};
 
 impl Replication {
     /// This replica.

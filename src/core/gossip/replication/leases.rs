@@ -1,13 +1,13 @@
 //! Receives the frames of burst protection: leases, and the confirmation requests of version 0.2.
 
+use weir_rules::{Now, RowKey, UnixMillis};
+
 use super::Replication;
-use crate::gossip::codec;
-use crate::gossip::codec::{COUNT_MAX, Confirmation, FrameError};
+use crate::gossip::codec::{self, COUNT_MAX, Confirmation, FrameError};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::gossip::rows::row::Merge;
 use crate::replica::ReplicaId;
-use weir_rules::{Now, RowKey, UnixMillis};
 
 impl Replication {
     pub(super) fn handle_leases(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {

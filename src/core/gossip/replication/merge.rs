@@ -1,5 +1,7 @@
 //! Merges the counts that peers send, and adopts those of replicas that are gone.
 
+use weir_rules::{Now, RowKey};
+
 use super::Replication;
 use crate::gossip::codec::{Delta, DeltaRow};
 use crate::gossip::log::replica_logs::{Refusal, Waiting};
@@ -7,7 +9,6 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::rows::row::Merge;
 use crate::table::RowRef;
-use weir_rules::{Now, RowKey};
 
 impl Replication {
     /// Merges the deltas of one frame, and asks for more if they end a truncated reply.

@@ -20,11 +20,11 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
 use super::audit::Audit;
 use super::clock_steps::{TimeNotice, TimeWatch};
-use super::codec;
-use super::codec::{Body, FrameError};
+use super::codec::{self, Body, FrameError};
 use super::config::ReplicationConfig;
 use super::confirmations::Confirmations;
 use super::log::replica_logs::HeldLogs;
@@ -46,7 +46,6 @@ use crate::lease::{Leases, Support};
 use crate::membership::View;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
-use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
 /// The replication state machine of one node.
 pub struct Replication {

@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use weir_rules::{Now, RowKey};
+
 use super::Replication;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
 use crate::gossip::log::replica_logs::Waiting;
@@ -13,7 +15,6 @@ use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::send::compose::{Composed, Composer};
 use crate::table::{RowRef, RowView};
-use weir_rules::{Now, RowKey};
 
 /// The most logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
 const LISTED_MAX: usize = 400;

@@ -2,6 +2,7 @@
 
 use rand::Rng;
 use rand::seq::{IndexedRandom, IteratorRandom};
+use weir_rules::Now;
 
 use super::Replication;
 use crate::gossip::codec::{Delta, Digest};
@@ -11,7 +12,6 @@ use crate::gossip::repair::flow_control::REPLY_FRAMES_MAX;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::send::compose::Frames;
 use crate::replica::ReplicaId;
-use weir_rules::Now;
 
 impl Replication {
     /// Sends the peer the rows that it lacks by one page of its digest, and asks for those that this node lacks.

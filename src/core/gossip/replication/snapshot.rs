@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use weir_rules::{Companion, Now, UnixMillis};
+
 use super::Replication;
 use crate::gossip::codec::DeltaRow;
 use crate::gossip::rows::origin::OWN;
 use crate::gossip::rows::row::Merge;
 use crate::gossip::snapshot;
-use weir_rules::{Companion, Now, UnixMillis};
 
 impl Replication {
     /// What is known of the rows in `slots` slots from `from` on, of reported windows and those of at least `length` that still matter

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::Rng;
+use weir_rules::Now;
 
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::table::capacity_loss::CapacityLoss;
-use weir_rules::Now;
 
 /// Most ended rows looked at in one go, for the same reason.
 const SWEEP_MAX: usize = 1 << 12;

@@ -1,9 +1,10 @@
 //! A read-only view of the counters, rows and replicas, for leases and token transfers.
 
+use weir_rules::RowKey;
+
+use crate::counters::Counters;
 use crate::gossip::rows::origin::Origins;
 use crate::gossip::rows::store::RowStore;
-use crate::table::Counters;
-use weir_rules::RowKey;
 
 /// The table that requests spend from, and the known rows and replicas.
 #[derive(Clone, Copy)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use siphasher::sip::SipHasher24;
+use weir_rules::{Now, UnixMillis};
 
 use super::row::{Merge, RowState};
 use crate::bounded::replica_hash;
@@ -15,7 +16,6 @@ use crate::gossip::codec::Version;
 use crate::gossip::config::ReplicationConfig;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::replica::ReplicaId;
-use weir_rules::{Now, UnixMillis};
 
 /// This node's own place among the origins.
 pub(crate) const OWN: OriginIndex = OriginIndex(0);

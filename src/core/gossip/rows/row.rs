@@ -1,12 +1,12 @@
 //! The replication state of one row: the count of each replica, and its position in their logs.
 
 use smallvec::SmallVec;
+use weir_rules::UnixMillis;
 
 use super::origin::ORIGINS_MAX;
 use crate::gossip::codec::Version;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::table::RowRef;
-use weir_rules::UnixMillis;
 
 /// What one peer says of a row: its count, and its place in the peer's log as far as that is claimed.
 ///

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use weir_rules::UnixMillis;
+
 use super::arena::Arena;
 use super::row::RowState;
 use crate::gossip::log::version_log::LogEntry;
 use crate::table::RowRef;
-use weir_rules::UnixMillis;
 
 /// All rows by slot, and by the end of their window.
 #[derive(Debug, Default)]

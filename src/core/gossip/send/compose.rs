@@ -3,16 +3,15 @@
 use std::collections::HashMap;
 
 use smallvec::SmallVec;
+use weir_rules::UnixMillis;
 
-use crate::gossip::codec;
-use crate::gossip::codec::{Delta, DeltaRow, Grant, Interval, Version};
+use crate::gossip::codec::{self, Delta, DeltaRow, Grant, Interval, Version};
 use crate::gossip::log::replica_logs::HeldLog;
 use crate::gossip::log::version_log::{LogEntry, OriginIndex};
 use crate::gossip::rows::origin::{OWN, Origin};
 use crate::gossip::status::Parts;
 use crate::replica::ReplicaId;
 use crate::table::RowView;
-use weir_rules::UnixMillis;
 
 /// A delta, and the bytes that it takes in a frame at most.
 #[derive(Debug)]

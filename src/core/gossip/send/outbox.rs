@@ -5,15 +5,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
+
 use super::pacer::Pacer;
-use crate::gossip::codec;
 use crate::gossip::codec::{
-    Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest, FRAME_VERSION,
-    FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseMessage, Transfer,
+    self, Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest,
+    FRAME_VERSION, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseMessage,
+    Transfer,
 };
 use crate::gossip::config::ReplicationConfig;
 use crate::replica::ReplicaId;
-use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
 
 /// Most frames that wait: the push of 1.6 million rows. Further frames are dropped, and repair makes up for them.
 const FRAMES_MAX: usize = 1 << 15;
@@ -247,10 +248,11 @@ impl Outbox {
 
 #[cfg(test)]
 mod tests {
+    use weir_rules::UnixMillis;
+
     use super::*;
     use crate::gossip::codec::Interval;
     use crate::replica::Generation;
-    use weir_rules::UnixMillis;
 
     #[test]
     fn repair_yields_to_a_long_queue_and_frames_beyond_the_bound_are_counted() {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::balance::{SAVED_FROM, Shape};
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
-use weir_rules::UnixMillis;
 
 impl PoolLedger {
     /// Applies a change of a bucket at `now`.

@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use crate::lease::window::size;
-use crate::table::register::Level;
 use bincode::{Decode, Encode};
 use weir_rules::UnixMillis;
+
+use crate::lease::window::size;
+use crate::table::register::Level;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
 /// key for at least as long.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::balance::{SAVED_FROM, Shape};
 use crate::lease::pool::{Pool, Sharing};
 use crate::table::register::Registers;
-use weir_rules::UnixMillis;
 
 impl Pool {
     /// Refills the bucket until `then`, which may be a while ago.

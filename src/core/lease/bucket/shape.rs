@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
+
 use super::balance::Shape;
 use crate::clients::{ClientId, OverrideKind};
 use crate::counters::Counters;
 use crate::lease::pool::{Pool, PoolKey, Sharing};
 use crate::table::register::Registers;
-use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
 const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);

@@ -8,10 +8,10 @@
 //! the greatest one, which changes on every node with the same announcement.
 
 use siphasher::sip::SipHasher13;
+use weir_rules::KeyHash;
 
 use crate::gossip::codec::Layout;
 use crate::gossip::log::version_log::OriginIndex;
-use weir_rules::KeyHash;
 
 /// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
 /// does little more per key than every node does to merge its count: docs/internals/adr/0024.

@@ -1,7 +1,8 @@
 //! The reachable and the lagging nodes, as an input of every ledger.
 
-use crate::gossip::log::version_log::OriginIndex;
 use std::time::Duration;
+
+use crate::gossip::log::version_log::OriginIndex;
 
 /// The cluster as the arbiter sees it.
 #[derive(Clone, Copy)]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use crate::gossip::codec::{Condition, Layout};
 use crate::lease::window::size::peer_timeout;
-use weir_rules::UnixMillis;
 
 /// Assumed until the first echo: between two continents.
 const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);

@@ -4,28 +4,28 @@
 //! - `arbiters`: the choice of each key's arbiter.
 //! - `cluster`: the nodes as an arbiter sees them.
 //! - `peer_set`: all links, the current arbiters, and the queued frames.
-//! - `stall`, `heartbeat`: stall detection on the gossip thread and on request threads.
+//! - `stall`: stall detection on the gossip thread.
 
-pub(super) mod arbiters;
-pub(super) mod cluster;
-pub(crate) mod heartbeat;
-pub(super) mod link;
-pub(super) mod peer_set;
+pub(crate) mod arbiters;
+pub(crate) mod cluster;
+pub(crate) mod link;
+pub(crate) mod peer_set;
 pub(crate) mod stall;
 
-use self::peer_set::Peers;
-use crate::table::Counters;
 use weir_rules::Now;
 
+use crate::counters::Counters;
+use peer_set::Peers;
+
 /// The inputs that every type of lease borrows to handle one event.
-pub(super) struct Context<'a> {
-    pub(super) peers: &'a mut Peers,
-    pub(super) counters: &'a Counters,
-    pub(super) now: Now,
+pub(crate) struct Context<'a> {
+    pub(crate) peers: &'a mut Peers,
+    pub(crate) counters: &'a Counters,
+    pub(crate) now: Now,
 }
 
 impl Peers {
-    pub(super) fn context<'a>(&'a mut self, counters: &'a Counters, now: Now) -> Context<'a> {
+    pub(crate) fn context<'a>(&'a mut self, counters: &'a Counters, now: Now) -> Context<'a> {
         let peers = self;
         Context { peers, counters, now }
     }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
+
 use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
 use super::cluster::Cluster;
 use super::link::{Link, retry_interval};
@@ -12,7 +14,6 @@ use crate::gossip::rows::origin::{OWN, Origin, Origins};
 use crate::gossip::send::outbox::{LeaseBatch, Outbox};
 use crate::gossip::send::pacer::Pacer;
 use crate::lease::window::size::peer_timeout;
-use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
 
 /// One peer per interval gets a full-size probe, in turn.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,10 +9,11 @@
 
 use std::time::Duration;
 
-use super::heartbeat::{BEAT_INTERVAL, STALL};
+use weir_rules::Now;
+
 use crate::gossip::clock_steps::TimeNotice;
 use crate::gossip::codec::Condition;
-use weir_rules::Now;
+use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL};
 
 /// After a stall of this length the socket may have overflowed. A node also reads its socket for no longer than this.
 const LONG_STALL: Duration = Duration::from_millis(500);
@@ -216,9 +217,10 @@ impl StallDetector {
 
 #[cfg(test)]
 mod tests {
+    use weir_rules::UnixMillis;
+
     use super::*;
     use crate::lease::window::size::peer_timeout;
-    use weir_rules::UnixMillis;
 
     const MS: Duration = Duration::from_millis(1);
     const IDLE: GossipStatus = GossipStatus {

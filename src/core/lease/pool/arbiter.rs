@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
+
 use super::PoolKey;
 use super::holder::{Holding, Trigger};
 use super::ledger::{PoolCluster, PoolLedger};
@@ -19,7 +21,6 @@ use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
 use crate::lease::slots::standby::Standby;
 use crate::lease::timed_table::Table;
 use crate::table::register::Registers;
-use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
 
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);

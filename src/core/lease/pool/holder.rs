@@ -12,7 +12,6 @@ use crate::lease::bucket::balance::Shape;
 use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
-use crate::table::Counters;
 
 /// A pool with an account.
 pub(crate) struct Holding {

@@ -9,10 +9,10 @@
 //! - `holder`: this node's reports to arbiters.
 //! - `ledger`, `arbiter`: an arbiter's rules, and their connection to the transport.
 
-pub(super) mod arbiter;
+pub(crate) mod arbiter;
 mod holder;
 mod key;
-pub(super) mod ledger;
+pub(crate) mod ledger;
 mod message;
 #[cfg(test)]
 mod model;
@@ -25,14 +25,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use self::state::Urgency;
+use arc_swap::ArcSwap;
+use crossbeam_queue::SegQueue;
+use weir_rules::{RuleId, SyncMode, UnixMillis};
+
 use super::bucket::shape::{Bucket, Buckets, client_shape};
 use crate::counters::Counters;
 use crate::table::register::Registers;
-use arc_swap::ArcSwap;
-use crossbeam_queue::SegQueue;
-
-use weir_rules::{RuleId, SyncMode, UnixMillis};
+use state::Urgency;
 
 pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stateright::{Model, Property};
+use weir_rules::{Now, UnixMillis};
 
 use super::ledger::{PoolCluster, PoolLedger};
 use super::state::{Pool, Queue, Sharing};
@@ -15,7 +16,6 @@ use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::Shape;
 use crate::lease::peers::cluster::Cluster;
-use weir_rules::{Now, UnixMillis};
 
 const WITHIN_CAPACITY: &str = "the slots in use or the tokens spent stay within the capacity";
 const NOW: UnixMillis = UnixMillis(0);

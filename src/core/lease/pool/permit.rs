@@ -4,13 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::Waker;
 
+use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis};
+
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};
 use crate::counters::Counters;
 use crate::lease::bucket::balance::Shape;
 use crate::table::register::Registers;
-use smallvec::SmallVec;
-use weir_rules::{SyncMode, UnixMillis};
 
 /// Identifies a pool, with the parameters that create it.
 #[derive(Clone, Copy, Debug)]

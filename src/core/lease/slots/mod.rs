@@ -2,4 +2,4 @@
 //!
 //! - `standby`: a copy of an arbiter's own slots on its successor.
 
-pub(super) mod standby;
+pub(crate) mod standby;

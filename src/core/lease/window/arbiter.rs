@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use weir_rules::{Now, RowKey};
+
 use super::WindowLeases;
 use super::ledger::Ledger;
 use crate::gossip::codec::{LeaseMessage, Report};
@@ -11,7 +13,6 @@ use crate::gossip::rows::origin::{INHERITED, OWN};
 use crate::gossip::rows::row::RowState;
 use crate::lease::peers::Context;
 use crate::lease::peers::peer_set::Peers;
-use weir_rules::{Now, RowKey};
 
 /// An idle ledger is kept until the counts under its grants have been replicated, with a wide margin.
 const LEDGER_IDLE: Duration = Duration::from_secs(2);

@@ -1,16 +1,18 @@
 //! The leases that this node holds: requests them for waiting requests, renews them, and gives them back.
 
+use weir_rules::RowKey;
+
 use super::WindowLeases;
 use super::account::{Account, Usage};
 use super::size::{self, Lease};
+use crate::counters::Counters;
+use crate::counters::lease_state::LeasedRow;
 use crate::decide::Demand;
 use crate::gossip::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
-use crate::table::lease_state::LeasedRow;
-use crate::table::{Counters, RowRef, RowView};
-use weir_rules::RowKey;
+use crate::table::{RowRef, RowView};
 
 /// An account, and the state of its request.
 pub(crate) struct Holding {

@@ -7,7 +7,7 @@
 mod account;
 mod arbiter;
 mod holder;
-pub(super) mod ledger;
+pub(crate) mod ledger;
 #[cfg(test)]
 mod model;
 pub(crate) mod participants;
@@ -16,27 +16,28 @@ pub(crate) mod size;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use self::account::Serials;
-use self::holder::{Holding, Trigger};
-use self::ledger::Ledger;
+use weir_rules::RowKey;
+
 use super::peers::Context;
 use super::timed_table::Table;
 use crate::table::RowRef;
-use weir_rules::RowKey;
+use account::Serials;
+use holder::{Holding, Trigger};
+use ledger::Ledger;
 
 /// The window leases of one node, as a holder and as an arbiter.
 #[derive(Default)]
-pub(super) struct WindowLeases {
+pub(crate) struct WindowLeases {
     serials: Serials,
-    pub(super) holdings: Table<RowRef, Holding>,
-    pub(super) ledgers: Table<RowKey, Ledger>,
+    pub(crate) holdings: Table<RowRef, Holding>,
+    pub(crate) ledgers: Table<RowKey, Ledger>,
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<RowKey>,
 }
 
 impl WindowLeases {
     /// Retransmits requests and recalls.
-    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         for row in self.holdings.due(cx.now.monotonic) {
             self.review(cx, row, Trigger::Retry);
         }
@@ -44,7 +45,7 @@ impl WindowLeases {
     }
 
     /// The members, their conditions or the arbiters may have changed.
-    pub(super) fn review_all(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>) {
         for row in self.holdings.due(Duration::MAX) {
             self.handle_demand(cx, row);
         }

@@ -1,10 +1,11 @@
 //! The JSON text in which a node publishes its limit changes.
 
+use serde::{Deserialize, Serialize};
+use weir_rules::{UnixMillis, WindowLimit, Windows};
+
 use crate::membership::limit_changes::{CHANGES_MAX, LimitChange, LimitChanges, NAME_BYTES_MAX};
 use crate::membership::mode::ModeVersion;
 use crate::replica::NodeId;
-use serde::{Deserialize, Serialize};
-use weir_rules::{UnixMillis, WindowLimit, Windows};
 
 /// Longest published text that is read: twice what the bounds above can come to.
 pub(super) const TEXT_BYTES_MAX: usize = 32 << 10;

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use thiserror::Error;
+use weir_rules::{UnixMillis, Windows};
 
 use super::mode::ModeVersion;
 use crate::decide::rules::amendment::Amendment;
 use crate::replica::NodeId;
-use weir_rules::{UnixMillis, Windows};
 
 /// Most rules that are changed at once. Each node says what all of them say, so that the whole is a few kilobytes a
 /// node; what is meant to last belongs into the configuration.

@@ -1,9 +1,9 @@
 use proptest::prelude::*;
+use weir_rules::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 use super::encoding::TEXT_BYTES_MAX;
 use super::*;
 use crate::decide::{Charge, Limiter};
-use weir_rules::{Hits, KeyHash, Rule, Significance, SyncMode};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 

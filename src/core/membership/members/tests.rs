@@ -1,8 +1,9 @@
 //! Which replicas are live, and how many share the limits.
 
+use weir_rules::{SyncMode, UnixMillis};
+
 use super::*;
 use crate::replica::Generation;
-use weir_rules::{SyncMode, UnixMillis};
 
 fn replica(node: &str, generation: u64) -> ReplicaId {
     ReplicaId {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
-use crate::decide::{Charge, Limiter, Outcome};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{Hits, KeyHash, Rule, Significance};
+
+use super::*;
+use crate::decide::{Charge, Limiter, Outcome};
 
 const NOW: UnixMillis = UnixMillis(1_000_000);
 const SECOND: Duration = Duration::from_secs(1);

@@ -5,9 +5,10 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
+
 use crate::table::CounterTable;
 use crate::table::storage::slot::Counts;
-use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
 
 /// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
 const SPREAD: u32 = 0x9e37_79b9;

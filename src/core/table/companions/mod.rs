@@ -9,13 +9,14 @@ mod resets;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
+use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
+
 use super::counter_table::CounterTable;
 use super::schedule::{Policy, Role};
 use super::storage::group::Claim;
 use super::storage::register_format::Classes;
 use super::storage::slot::{Counts, OWN_MAX};
 use super::view::RowRef;
-use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
 
 /// The companions that may exist. A node without any skips the lookups.
 #[derive(Default)]

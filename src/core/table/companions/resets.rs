@@ -1,8 +1,9 @@
 //! Counts the resets of a client, and derives its current key from them. `decide/resets.rs` explains resets.
 
+use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
+
 use crate::lease::window::participants::Lead;
 use crate::table::{Ask, Claim, CounterTable, Offer, TableFull, Taking};
-use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 impl CounterTable {
     /// What the client of `key` counts under in `window` of `rule`: another key once it was reset.

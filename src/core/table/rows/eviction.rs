@@ -6,13 +6,14 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use smallvec::SmallVec;
+use weir_rules::{Companion, UnixMillis};
+
 use super::{ROUNDS_MAX, Rows};
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::storage::group::{Group, GroupGuard};
 use crate::table::storage::index::{Entry, Place};
 use crate::table::storage::slot::{Counts, State};
-use smallvec::SmallVec;
-use weir_rules::{Companion, UnixMillis};
 
 /// Slots sampled besides those of the key's own index buckets. In a full table four fifths of them have a row, and the
 /// smallest of 25 is among the smallest 3% at the median.

@@ -35,7 +35,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
-use self::eviction::Inspected;
+use weir_rules::{KeyHash, UnixMillis, Window};
+
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
 use super::storage::changed_list::Changed;
 use super::storage::group::{Group, GroupGuard, Groups};
@@ -43,8 +44,8 @@ use super::storage::index::{Index, Place, Position};
 use super::storage::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::storage::slot_array::Slots;
 use super::view::{RowRef, RowWatcher};
+use eviction::Inspected;
 use reset_filter::Resets;
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 /// Every row of the table.
 pub(super) struct Rows {

@@ -3,10 +3,9 @@
 //! A linked list through the slots themselves, so it allocates nothing and can never be longer than the
 //! table. A slot stands in it at most once, whoever its tenant is.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release, SeqCst};
+use std::sync::{Mutex, PoisonError};
 
 use super::slot_array::Slots;
 

@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
-use super::evicted_counts::EvictedCounts;
-use super::register_format::level_worth;
-use super::slot::{Counts, OWN_MAX};
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use crossbeam_queue::SegQueue;
 use weir_rules::{Companion, KeyHash, RuleId, UnixMillis, Window};
+
+use super::evicted_counts::EvictedCounts;
+use super::register_format::level_worth;
+use super::slot::{Counts, OWN_MAX};
 
 /// One (rule, window).
 #[derive(Debug)]

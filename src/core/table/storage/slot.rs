@@ -32,11 +32,11 @@
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
+use weir_rules::{Hits, Limit, SyncMode};
+
 use super::slab::Zeroable;
 use crate::lease::window::participants::Lead;
-use crate::lease::window::size;
-use crate::lease::window::size::Lease;
-use weir_rules::{Hits, Limit, SyncMode};
+use crate::lease::window::size::{self, Lease};
 
 /// own:40 | pending:14 | tenancy:9 | live:1. Zero is a slot that never had a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Barrier};
 use std::thread;
 
+use weir_rules::{Hits, KeyHash, RowKey, SyncMode, UnixMillis, Window};
+
 use super::tests::{NOW, Table, key, row_key, schedules, together, window};
 use crate::bounded::share_source::Shares;
 use crate::lease::window::participants::Lead;
 use crate::table::storage::slot::Counts;
 use crate::table::*;
-use weir_rules::KeyHash;
-use weir_rules::{Hits, RowKey, SyncMode, UnixMillis, Window};
 
 const LIMIT: u64 = 10_000;
 

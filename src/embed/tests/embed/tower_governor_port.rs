@@ -6,7 +6,8 @@ mod port;
 
 use std::net::SocketAddr;
 
-use axum::{body::Body, extract::ConnectInfo};
+use axum::body::Body;
+use axum::extract::ConnectInfo;
 use http::Request;
 use tower::ServiceExt as _;
 

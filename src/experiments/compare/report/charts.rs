@@ -2,7 +2,6 @@
 //!
 //! Colours are slots: the page says what each is in light, in dark and on paper ([`css`]).
 
-use crate::compare::statistics::millis;
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::time::Duration;
@@ -11,11 +10,11 @@ use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 
-use crate::compare::fault;
-use crate::compare::fault::Fault;
+use crate::compare::fault::{self, Fault};
 use crate::compare::load_generator::ExchangeOutcome;
 use crate::compare::measurement::ContestantResult;
 use crate::compare::plan::Contestant;
+use crate::compare::statistics::millis;
 
 /// Width and height in CSS pixels: readable on a telephone, and two or three stand side by side on a desk.
 const SIZE: (u32, u32) = (460, 280);

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::charts;
-use super::charts::DiagramLine;
+use super::charts::{self, DiagramLine};
 use super::summary::{Comparison, row};
 use crate::compare::fault;
 use crate::compare::gossip_traffic::Sample;

@@ -1,13 +1,14 @@
 //! The result of a comparison, as a terminal table and as a JSON object.
 
+use comfy_table::{CellAlignment, Table, presets};
+use serde::Serialize;
+use weir_core::WindowLimit;
+
 use crate::args::duration_argument;
 use crate::compare::args::CompareArgs;
 use crate::compare::fault::Fault;
 use crate::compare::measurement::ContestantResult;
 use crate::compare::statistics::Percentiles;
-use comfy_table::{CellAlignment, Table, presets};
-use serde::Serialize;
-use weir_core::WindowLimit;
 
 /// Everything that was compared.
 #[derive(Clone, Debug, Serialize)]

@@ -1,6 +1,5 @@
 //! Reads the `rewrite` and `location` directives of snippets, as far as routes can express them.
 
-use crate::route_model::normal;
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 use weir_config::document::Item;
@@ -12,6 +11,7 @@ use super::directives::Directive;
 use crate::document::{section_of, text_at};
 use crate::ingress::settings::{Location, Reply, Rewrite, SnippetRoutes};
 use crate::resources::is_alphanumeric_or;
+use crate::route_model::normal;
 
 /// The most directives of one Ingress. Each rewrite is compared with all others.
 const DIRECTIVES_MAX: usize = 64;

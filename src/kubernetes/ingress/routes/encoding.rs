@@ -308,7 +308,6 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom as _;
     use rand::{Rng as _, SeedableRng as _};
-
     use weir_config::Pattern;
 
     use super::*;

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 
 use crate::gateway_api::services::service_name;
 use crate::options::Options;
-use crate::resources::Kind;
-use crate::resources::Name;
+use crate::resources::{Kind, Name};
 use crate::tests::{Cluster, elements, text};
 
 fn service(cluster: &Cluster, gateway: &str) -> Value {

@@ -3,8 +3,7 @@
 use serde_json::Value;
 
 use crate::options::Options;
-use crate::resources::Kind;
-use crate::resources::Name;
+use crate::resources::{Kind, Name};
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
 /// What the Gateway of all Ingresses is called.

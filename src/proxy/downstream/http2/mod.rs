@@ -27,6 +27,7 @@ use bytes::Bytes;
 use h2::server::{Builder, Handshake};
 use h2::{Ping, PingPong, Reason};
 use tokio::time::{Sleep, sleep};
+use weir_config::ProxyConfig;
 
 use super::preface::Prefixed;
 use crate::connection::io_state::ConnectionIo;
@@ -35,7 +36,6 @@ use crate::protocol::http2::{DATA_FRAME_BUDGET, Inflows, RESET_STREAMS_MAX, SEND
 use cork::Cork;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
-use weir_config::ProxyConfig;
 
 /// Most concurrent requests of one connection: the least that RFC 9113 §6.5.2 recommends.
 const STREAMS_MAX: u32 = 100;

@@ -3,6 +3,8 @@
 use std::ops::ControlFlow;
 
 use http::HeaderMap;
+use weir_node::{Attempt, Pending};
+use weir_telemetry::clock::wall_clock;
 
 use super::quota;
 use super::state::{Bill, wait};
@@ -16,8 +18,6 @@ use crate::rate_limit::charge::{Charges, Subject};
 use crate::route::policy::authentication;
 use crate::route::{Destination, OwnAnswer, Step, host_name};
 use crate::runtime::deferred::{Deferred, done, later};
-use weir_node::{Attempt, Pending};
-use weir_telemetry::clock::wall_clock;
 
 /// The target of a request, or the reply that Weir sends instead.
 pub(crate) type Admission<'r, 'c> = Deferred<'r, Result<Target<'c>, OwnReply>>;

@@ -1,9 +1,10 @@
 //! Costs under `hits.hold: false`: a request passes while its limit has room, and is counted only after its response.
 
-use crate::rate_limit::charge::Charges;
-use crate::state::shared::ProxyShared;
 use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
 use weir_telemetry::clock::wall_clock;
+
+use crate::rate_limit::charge::Charges;
+use crate::state::shared::ProxyShared;
 
 /// The charges of a request that hold nothing.
 #[derive(Default)]

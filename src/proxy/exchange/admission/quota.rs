@@ -2,14 +2,15 @@
 
 use std::borrow::Cow;
 
-use crate::exchange::auth::consumer::Identified;
-use crate::rate_limit::charge::{Subject, quota};
-use crate::route::{RouteState, meets_conditions};
 use weir_auth::Caller;
 use weir_config::QuotaRule;
 use weir_core::clients::family_name;
 use weir_core::decide::Charge;
 use weir_telemetry::clock::wall_clock;
+
+use crate::exchange::auth::consumer::Identified;
+use crate::rate_limit::charge::{Subject, quota};
+use crate::route::{RouteState, meets_conditions};
 
 /// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
 #[cold]

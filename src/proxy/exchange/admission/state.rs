@@ -8,6 +8,13 @@ use std::sync::Arc;
 
 use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
+use weir_config::Barred;
+use weir_core::decide::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
+use weir_core::decide::{Charge, Decision, DenialReason, Due, Outcome, Reservation, WindowState};
+use weir_core::{DeniedAnswer, HeaderStyle, Hits, Identity, Money, UnixMillis};
+use weir_node::admission::Slots;
+use weir_node::{Announcement, Attempt, Pending, WaitBudget};
+use weir_telemetry::clock::wall_clock;
 
 use super::deferred_cost::Unheld;
 use crate::exchange::request::context::Received;
@@ -20,13 +27,6 @@ use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Counted, Denial, Verdict};
 use crate::upstream::UpstreamError;
-use weir_config::Barred;
-use weir_core::decide::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
-use weir_core::decide::{Charge, Decision, DenialReason, Due, Outcome, Reservation, WindowState};
-use weir_core::{DeniedAnswer, HeaderStyle, Hits, Identity, Money, UnixMillis};
-use weir_node::admission::Slots;
-use weir_node::{Announcement, Attempt, Pending, WaitBudget};
-use weir_telemetry::clock::wall_clock;
 
 /// The rule name for a list that applies to all rules.
 const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;

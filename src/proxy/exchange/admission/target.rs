@@ -4,10 +4,10 @@ use std::rc::Rc;
 
 use http::HeaderValue;
 use http::uri::PathAndQuery;
+use weir_auth::Caller;
 
 use crate::exchange::llm::buffered_body::Buffered;
 use crate::route::{Forwarding, RouteState};
-use weir_auth::Caller;
 
 /// The destination of a request.
 pub(crate) struct Target<'c> {

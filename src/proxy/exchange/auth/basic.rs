@@ -16,10 +16,10 @@ use http::header::AUTHORIZATION;
 use ring::hmac;
 use ring::rand::SystemRandom;
 use tokio::sync::Mutex as Queue;
-
-use crate::local_reply::Refusal;
 use weir_auth::HtpasswdUser;
 use weir_config::BasicAuth;
+
+use crate::local_reply::Refusal;
 
 /// The longest wait for a turn at the hashing thread.
 const WAIT_MAX: Duration = Duration::from_secs(10);

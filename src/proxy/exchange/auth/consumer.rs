@@ -1,6 +1,8 @@
 //! Authentication: finds the consumer of a request.
 
 use http::Request;
+use weir_auth::{Caller, Rejection, TokenRejection};
+use weir_telemetry::clock::wall_clock;
 
 use crate::exchange::debug_events;
 use crate::exchange::report::Report;
@@ -9,8 +11,6 @@ use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
 use crate::route::Destination;
 use crate::route::policy::authentication::Authentication;
-use weir_auth::{Caller, Rejection, TokenRejection};
-use weir_telemetry::clock::wall_clock;
 
 /// A request that has passed the authentication of its route.
 pub(crate) struct Identified<'r, 'c> {

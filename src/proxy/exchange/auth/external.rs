@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Request, StatusCode};
+use weir_config::ExternalAuth;
+use weir_config::request::path::{Written, rooted};
+use weir_telemetry::log::{REQUEST_TARGET, debug};
 
 use super::consumer::Identified;
 use super::headers::AuthHeaders;
@@ -23,9 +26,6 @@ use crate::route::OwnAnswer;
 use crate::route::policy::authentication;
 use crate::telemetry::metrics::Outcome;
 use crate::upstream::{Journey, Manner, Personal, Sorted, Tries, UpstreamError};
-use weir_config::ExternalAuth;
-use weir_config::request::path::{Written, rooted};
-use weir_telemetry::log::{REQUEST_TARGET, debug};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);

@@ -7,6 +7,9 @@
 use std::borrow::Cow;
 
 use http::{HeaderMap, StatusCode};
+use weir_core::decide::{Charge, Decision, Due, Outcome, Reservation, WindowState};
+use weir_node::admission::Slots;
+use weir_telemetry::clock::wall_clock;
 
 use crate::exchange::admission::deferred_cost::Unheld;
 use crate::exchange::admission::state::{Bill, check};
@@ -18,9 +21,6 @@ use crate::rate_limit::charge::login::FAILURES as LOGIN_FAILURES;
 use crate::rate_limit::charge::{Charges, Subject};
 use crate::route::{Destination, host_name};
 use crate::state::shared::ProxyShared;
-use weir_core::decide::{Charge, Decision, Due, Outcome, Reservation, WindowState};
-use weir_node::admission::Slots;
-use weir_telemetry::clock::wall_clock;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
 pub(crate) struct Attempt<'c> {

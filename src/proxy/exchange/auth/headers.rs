@@ -1,9 +1,9 @@
 //! The headers that an external authentication service adds to a request and its response.
 
-use crate::protocol::headers::sanitize::drop_with_twins;
-use http::header;
-use http::header::{HeaderMap, HeaderValue};
+use http::header::{self, HeaderMap, HeaderValue};
 use weir_config::ExternalAuth;
+
+use crate::protocol::headers::sanitize::drop_with_twins;
 
 /// What the authentication service contributes to a request and its response.
 #[derive(Default)]

@@ -4,11 +4,11 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
 use hyper::body::Body;
+use weir_config::ProxyConfig;
 
 use crate::local_reply::Refusal;
 use crate::protocol::headers::{expect, hop_by_hop};
 use crate::protocol::http1::{Violation, authority_is_valid, target};
-use weir_config::ProxyConfig;
 
 /// Checks `request`, and answers what host it asks for: the authority of its target if that has one, else
 /// the Host field (RFC 9112 §3.2, §3.2.2). `None` only for HTTP/1.0, which may name none.

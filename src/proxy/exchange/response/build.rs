@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode, Version};
+use weir_config::HeaderCase;
+use weir_core::decide::headers::FieldSink as _;
 
 use super::body::ResponseBody;
 use super::reply::{Answered, OwnReply, Passed, Said};
@@ -14,16 +16,13 @@ use crate::connection::{InFlight, Tunnel};
 use crate::exchange::report::Report;
 use crate::exchange::request::context::Received;
 use crate::local_reply::{Refusal, refuse};
-use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::hop_by_hop::{
-    X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_UPSTREAM_REQUEST_ID,
-    X_WEIR_WINDOW,
+    self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY,
+    X_WEIR_UPSTREAM_REQUEST_ID, X_WEIR_WINDOW,
 };
 use crate::protocol::headers::writer::{ADDED_BYTES, Fields, has_date};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::upstream::Answer;
-use weir_config::HeaderCase;
-use weir_core::decide::headers::FieldSink as _;
 
 impl Answered {
     /// Makes a response of `reply`, which is in flight until its body has gone.

@@ -1,12 +1,14 @@
 //! The results of a request: an upstream's response or a local reply, and the response that is built from either.
 
+use std::time::Instant;
+
+use http::header::{HeaderMap, HeaderValue};
+use http::{Response, StatusCode};
+
 use super::body::ResponseBody;
 use crate::local_reply::Refusal;
 use crate::route::OwnAnswer;
 use crate::upstream::Answer;
-use http::header::{HeaderMap, HeaderValue};
-use http::{Response, StatusCode};
-use std::time::Instant;
 
 /// What Weir answers itself.
 pub(crate) enum OwnReply {

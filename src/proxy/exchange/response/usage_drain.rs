@@ -5,10 +5,11 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
+use weir_node::admission::Slots;
+
 use super::body::{Source, ending};
 use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::telemetry::access_log::Entry;
-use weir_node::admission::Slots;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
 const FINISHED_WAIT: Duration = Duration::from_secs(5);

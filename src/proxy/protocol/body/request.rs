@@ -1,17 +1,19 @@
 //! The request body that is sent to an upstream, and the progress of its upload.
 
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use tokio::time::Instant;
+
 use super::error::BodyError;
 use crate::protocol::body::inbound::Inbound;
 use crate::protocol::body::replay::Replay;
 use crate::protocol::body::upload::{ClientBody, Motion, Uploads};
 use crate::protocol::headers::sanitize::drop_untrusted_trailers;
-use bytes::Bytes;
-use hyper::body::{Body, Frame, SizeHint};
-use std::cell::Cell;
-use std::pin::Pin;
-use std::rc::Rc;
-use std::task::{Context, Poll};
-use tokio::time::Instant;
 
 /// The body of a request as it goes upstream.
 #[derive(Default)]

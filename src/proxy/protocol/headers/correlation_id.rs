@@ -4,7 +4,6 @@ use std::cell::{Cell, OnceCell};
 
 use http::HeaderValue;
 use rand::RngCore;
-
 use weir_config::IdGenerator;
 
 /// Makes the names of one worker's requests.

@@ -7,13 +7,13 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
+use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
+use weir_core::decide::headers::FieldSink as _;
 
 use super::hop_by_hop::remove_all;
 use super::writer::{Fields, Lines};
 use crate::transport::tls::ClientCertificate;
-use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
-use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
-use weir_core::decide::headers::FieldSink as _;
 
 pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 pub(crate) const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -215,9 +215,10 @@ fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, otherwise: 
 
 #[cfg(test)]
 mod tests {
+    use weir_config::Config;
+
     use super::*;
     use crate::client_ip::client_ip;
-    use weir_config::Config;
 
     fn peer(setting: &str, address: &str, tls: bool) -> Peer {
         let yaml = format!(

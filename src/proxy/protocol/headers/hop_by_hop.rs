@@ -7,10 +7,10 @@ use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Version};
 use smallvec::SmallVec;
+use weir_core::decide::headers::FieldSink as _;
 
 use super::forwarded::{Peer, forward_client};
 use super::writer::{Lines, is_hop_by_hop};
-use weir_core::decide::headers::FieldSink as _;
 
 /// Names one request through all hops and logs.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");

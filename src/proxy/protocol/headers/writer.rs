@@ -4,10 +4,10 @@
 //! step reads are therefore written as text directly (docs/internals/adr/0031).
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-
-use crate::protocol::http1::write_field;
 use weir_core::decide::headers::FieldSink;
 use weir_core::number::header_value;
+
+use crate::protocol::http1::write_field;
 
 /// Room for what Weir adds to most messages.
 pub(crate) const ADDED_BYTES: usize = 384;

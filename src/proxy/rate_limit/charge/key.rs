@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
-
-use super::Subject;
 use weir_config::Lacking;
 use weir_core::{
     Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Missing, Rule,
     Who,
 };
+
+use super::Subject;
 
 /// The key of one rule for the requests of one route.
 pub(super) struct PlannedKey {

@@ -1,12 +1,12 @@
 //! Selects the rules that count failed authentication, before the caller is known.
 
 use http::{HeaderMap, StatusCode};
+use weir_config::{Lacking, RuleMatch, select};
+use weir_core::{IdentityHasher, Rule};
 
 use super::Subject;
 use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
-use weir_config::{Lacking, RuleMatch, select};
-use weir_core::{IdentityHasher, Rule};
 
 /// The statuses of failed authentication and authorization.
 pub(crate) const FAILURES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];

@@ -1,13 +1,10 @@
 //! Computes the rules of each route and upstream once, and derives the charges of a request from them.
 
-use crate::rate_limit::charge::key::PlannedKey;
-use crate::rate_limit::charge::login;
-use crate::rate_limit::charge::selector::Gate;
-use crate::rate_limit::charge::subject::Subject;
-use http::{HeaderMap, HeaderName};
-use smallvec::SmallVec;
 use std::collections::HashMap;
 use std::sync::Arc;
+
+use http::{HeaderMap, HeaderName};
+use smallvec::SmallVec;
 use weir_auth::{Directory, FIELDS as CONSUMER_HEADERS};
 use weir_config::{
     Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
@@ -16,6 +13,11 @@ use weir_config::{
 use weir_core::clients::TraitsByRule;
 use weir_core::decide::{Charge, Rules};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope};
+
+use crate::rate_limit::charge::key::PlannedKey;
+use crate::rate_limit::charge::login;
+use crate::rate_limit::charge::selector::Gate;
+use crate::rate_limit::charge::subject::Subject;
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;

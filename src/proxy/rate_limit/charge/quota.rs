@@ -1,14 +1,14 @@
 //! The response of a route with `respond.quota`: the limits of the caller.
 
 use serde::Serialize;
-
-use super::Subject;
-use super::plan::{ChargePlan, Charges};
-use super::selector::Gate;
 use weir_config::{Lacking, QuotaRule, select};
 use weir_core::clients::family_name;
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{HeaderStyle, Hits, IdentityHasher, Rule, UnixMillis};
+
+use super::Subject;
+use super::plan::{ChargePlan, Charges};
+use super::selector::Gate;
 
 #[derive(Default, Serialize)]
 struct Quota<'r> {

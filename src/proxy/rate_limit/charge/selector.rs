@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use http::HeaderName;
 use subtle::ConstantTimeEq as _;
-
-use super::Subject;
 use weir_auth::{Callers, Directory};
 use weir_config::{RuleDefinition, RuleMatch, Selector};
 use weir_core::decide::Networks;
 use weir_core::{Who, is_model_match};
+
+use super::Subject;
 
 /// Whom a rule concerns.
 pub(super) struct Gate {

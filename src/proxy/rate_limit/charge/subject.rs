@@ -1,9 +1,11 @@
 //! The attributes of a request that selectors and keys read.
 
-use crate::transport::tls::ClientCertificate;
-use http::{HeaderMap, Method};
 use std::net::IpAddr;
+
+use http::{HeaderMap, Method};
 use weir_auth::Caller;
+
+use crate::transport::tls::ClientCertificate;
 
 /// The identities that a request can be counted under.
 pub(crate) struct Subject<'r> {

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use weir_core::Tokens;
+use weir_core::decide::{Charge, Due, Reservation};
 
 use super::Metering;
 use super::metrics::Estimate;
 use crate::protocol::body::RequestBody;
 use crate::rate_limit::usage::{Scanner, UsageFilter};
 use crate::telemetry::access_log::{Entry, Usage};
-use weir_core::Tokens;
-use weir_core::decide::{Charge, Due, Reservation};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
 const PROXY_TIMEOUTS: [u16; 2] = [504, 524];

@@ -1,16 +1,18 @@
 //! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
 
-use crate::telemetry::metrics::{Count, label_enum};
 use std::collections::{BTreeSet, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
+
+use http::{HeaderMap, StatusCode};
 use weir_core::decide::Rules;
 use weir_core::{RequestHits, UnixMillis};
 use weir_node::{Tallies, Tally};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::NOTICE;
 
-use http::{HeaderMap, StatusCode};
+use crate::telemetry::metrics::{Count, label_enum};
 
 label_enum! {
     /// Why a request was charged an estimate.

@@ -4,10 +4,10 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
+use weir_core::Tokens;
 
 use super::reference::{assert_agreement, assert_request_agreement, filter, scan};
 use super::*;
-use weir_core::Tokens;
 
 fn events(documents: &[&str]) -> String {
     documents.iter().map(|data| format!("data: {data}\n\n")).collect()

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use http::{HeaderMap, Method};
-
 use weir_config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 
 /// What routes look at of a request.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::str::Split;
 use std::sync::Arc;
 
-use super::candidate::{Candidate, Wanted};
 use weir_config::PathMatch;
+
+use super::candidate::{Candidate, Wanted};
 
 /// Where to look for a path. Holds places in a list of candidates, which it is given with every call. A copy shares what is
 /// not changed of either.

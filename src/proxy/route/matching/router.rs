@@ -17,10 +17,11 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use weir_config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
+
 use super::candidate::{Candidate, Wanted};
 use super::host::host_name;
 use super::path_trie::Table;
-use weir_config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 
 /// Longest name that a host can have (RFC 1035 §2.3.4), so that nobody has longer ones looked up by each of
 /// their labels.

@@ -1,9 +1,10 @@
 //! Checks that a request gets the same route and limits whether its encoded slashes are separators or data. Pure.
 
+use weir_config::request::path::RequestPath;
+
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;
 use crate::route::state::RouteState;
-use weir_config::request::path::RequestPath;
 
 /// Whether the request that is `wanted`, for `path`, comes to the same however its upstream reads that: to the same route, under
 /// the same limits, and to the same path there. `find` finds routes.

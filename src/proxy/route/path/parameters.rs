@@ -3,15 +3,16 @@
 //! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or without
 //! its parameters, whichever applies the restrictions of all readings.
 
-use crate::route::matching::candidate::Wanted;
-use crate::route::matching::router::Hit;
-use crate::route::rewrite::path::changed_path;
-use crate::route::state::RouteState;
 use weir_config::request::path::{
     EscapedSlashes, RequestPath, Written, last_parameter, normalize, parameter_readings, rooted,
     without_parameters,
 };
 use weir_config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
+
+use crate::route::matching::candidate::Wanted;
+use crate::route::matching::router::Hit;
+use crate::route::rewrite::path::changed_path;
+use crate::route::state::RouteState;
 
 /// The form of a path that routes and `path:` selectors match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

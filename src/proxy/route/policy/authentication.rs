@@ -2,14 +2,14 @@
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
-
-use crate::local_reply::Refusal;
 use weir_auth::{
     Access, AuthConfig, Caller, Directory, FIELDS, Presentation, Rejection, Source, TokenRejection,
     TokenTerms, Unproven,
 };
 use weir_config::{CredentialType, RouteConfig};
 use weir_core::UnixMillis;
+
+use crate::local_reply::Refusal;
 
 /// How the requests of a route prove whom they are from, and who may make them.
 pub(crate) struct Authentication {
@@ -227,8 +227,9 @@ pub(crate) fn announce(caller: Option<&Caller<'_>>, headers: &mut HeaderMap) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind};
+
+    use super::*;
 
     #[test]
     fn where_each_kind_is_asked_for_one_alone_is_not_enough_and_the_last_says_who_calls() {

@@ -5,15 +5,15 @@ use std::net::IpAddr;
 
 use http::header::{CONTENT_LENGTH, ORIGIN, SET_COOKIE, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
+use weir_config::{
+    CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
+};
 
 use super::cors::{Cors, is_preflight};
 use super::session_cookie::NewSession;
 use crate::local_reply::Refusal;
 use crate::protocol::http1::Violation;
 use crate::route::direct_response::OwnAnswer;
-use weir_config::{
-    CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
-};
 
 /// The terms of a route, ready for its requests.
 pub(crate) struct Terms {

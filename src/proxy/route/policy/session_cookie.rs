@@ -2,10 +2,10 @@
 
 use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};
+use weir_config::{IdGenerator, SessionCookie, UrlScheme};
 
 use super::checks::Visitor;
 use crate::upstream::cookie;
-use weir_config::{IdGenerator, SessionCookie, UrlScheme};
 
 /// A cookie for a client that has none.
 pub(crate) struct NewSession {

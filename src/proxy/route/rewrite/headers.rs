@@ -1,7 +1,6 @@
 //! Applies a route's changes to header fields.
 
 use http::{HeaderMap, HeaderName};
-
 use weir_config::HeaderChanges;
 
 /// Makes `changes`.

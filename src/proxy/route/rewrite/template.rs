@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use http::{HeaderMap, HeaderValue};
-
 use weir_auth::Caller;
 use weir_config::request::path::{last_parameter, without_parameters};
 use weir_config::{

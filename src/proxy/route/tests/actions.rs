@@ -1,7 +1,8 @@
 //! What becomes of a path, and where a redirect leads.
 
-use super::*;
 use weir_config::request::path::below;
+
+use super::*;
 
 /// The path and query that go upstream, or the URL of a redirect.
 fn led_to(settings: &str, url: &str) -> String {

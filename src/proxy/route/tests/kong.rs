@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
-
-use super::*;
 use weir_config::request::path::below;
 use weir_kong::{Policies, convert};
+
+use super::*;
 
 #[derive(Clone, Debug)]
 struct KongRoute {

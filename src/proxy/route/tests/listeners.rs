@@ -1,10 +1,10 @@
 //! Routes of several listeners: each request is held against those of its own.
 
 use proptest::prelude::*;
+use weir_config::ListenerConfig;
 
 use super::random::{by_the_book, request, route};
 use super::*;
-use weir_config::ListenerConfig;
 
 /// Listeners of these names; one without a name is empty here.
 fn listeners(names: &[&str]) -> Vec<ListenerConfig> {

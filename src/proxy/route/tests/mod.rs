@@ -7,21 +7,22 @@ mod precedence;
 mod random;
 mod slashes;
 
-use super::action::Action;
-use super::state::RouteState;
-use super::*;
-use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
+
+use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderName, Method};
 use weir_auth::Directory;
 use weir_config::request::path::{EscapedSlashes, PathError, normalize};
 use weir_config::{Config, PathMatch, RouteConfig, UrlScheme};
 use weir_core::IdentityHasher;
 use weir_core::decide::Rules;
 
-use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderName, Method};
+use super::action::Action;
+use super::state::RouteState;
+use super::*;
+use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
 
 /// The routes of a file that has `routes` as its last key.
 fn routes(routes: &str) -> Vec<RouteConfig> {

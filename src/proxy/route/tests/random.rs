@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 
 use proptest::prelude::*;
-
-use super::*;
 use weir_config::{
     HeaderMatch, HostMatch, Pattern, QueryMatch, ResponseChanges, RouteAction, RouteMatch, RouteTerms,
     ValueMatch,
 };
+
+use super::*;
 
 /// The route that the rules in words choose: of all matches that take the request the highest in rank.
 pub(super) fn by_the_book(routes: &[RouteConfig], request: &Request) -> Option<usize> {

@@ -1,11 +1,11 @@
 //! Encoded slashes under any routes, judged by what servers make of them.
 
 use proptest::prelude::*;
+use weir_config::request::path::{RequestPath, Written};
 
 use super::random::{by_the_book, route};
 use super::*;
 use crate::route::state::RouteState;
-use weir_config::request::path::{RequestPath, Written};
 
 /// What a server may take `path` for: `%2F`, `%5C`, both or none are separators to it.
 fn readings(path: &str) -> [String; 4] {

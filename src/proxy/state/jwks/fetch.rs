@@ -12,12 +12,12 @@ use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::io::AsyncReadExt as _;
 use tokio::task::JoinSet;
+use weir_auth::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
+use weir_io::connector::Connector;
 
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerCheck, TlsError};
-use weir_auth::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
-use weir_io::connector::Connector;
 
 /// Enough for a hundred keys with their certificates.
 const DOCUMENT_BYTES_MAX: usize = 512 << 10;

@@ -6,7 +6,6 @@
 
 mod fetch;
 
-use crate::runtime::background::BackgroundThread;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,11 +15,12 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-
-use fetch::refresh;
 use weir_auth::PublishedKeys;
 use weir_config::DnsConfig;
 use weir_io::connector::Connector;
+
+use crate::runtime::background::BackgroundThread;
+use fetch::refresh;
 
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
 const REFRESH: Duration = Duration::from_secs(600);

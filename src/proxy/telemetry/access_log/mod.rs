@@ -20,12 +20,11 @@ use http::header::{self, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
-
-use format::{Line, TextBuffers, clipped};
 use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 use weir_core::Tokens;
-use weir_telemetry::output;
-use weir_telemetry::output::{Options, Output};
+use weir_telemetry::output::{self, Options, Output};
+
+use format::{Line, TextBuffers, clipped};
 
 /// The pause saves a wake-up and a system call for most lines.
 pub(crate) const OUTPUT: Options = Options {

@@ -1,13 +1,14 @@
 //! The counters that one worker writes: its shard, and the responses of each route.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use http::StatusCode;
 use weir_auth::TokenRejection;
+use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
 use super::labels::{Outcome, RefusalReason, TransportFailure};
-use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
 /// A route, and the upstream that it leads to. Both are empty for requests without a route.
 pub(crate) type RouteName = (String, String);

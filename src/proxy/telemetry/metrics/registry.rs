@@ -1,10 +1,17 @@
 //! Holds all metrics of the proxy, defines their names and help texts, and takes snapshots.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use weir_auth::{PublishedKeys, TokenRejection};
+use weir_config::RouteConfig;
+use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
+use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
+use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
+use weir_telemetry::problem::Problems;
 
 use super::counter::{Count, Responses, RouteName, Shard, add_all};
 use super::labels::{Outcome, RefusalReason, ReloadOutcome, TransportFailure};
@@ -13,13 +20,6 @@ use crate::runtime::memory_budget::MemoryBudget;
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
 use crate::upstream::{UpstreamReading, Upstreams};
-use weir_auth::{PublishedKeys, TokenRejection};
-use weir_config::RouteConfig;
-use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
-use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
-use weir_telemetry::problem::Problems;
-
-use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 
 /// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
 pub struct ProxyMetrics {

@@ -7,7 +7,8 @@
 
 mod transport;
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -22,9 +23,9 @@ use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, SpanData};
 use rand::Rng;
+use weir_config::Config;
 
 use super::access_log::Outcome;
-use weir_config::Config;
 
 /// Longest wait for the last spans of a node that stops.
 const LAST_SPANS_MAX: Duration = Duration::from_secs(2);

@@ -9,7 +9,6 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use opentelemetry_http::{HttpClient, HttpError};
-
 use weir_io::connector::{Connector, HttpConnection};
 
 /// The default of the OTLP exporter specification.

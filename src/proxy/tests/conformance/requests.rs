@@ -7,6 +7,7 @@ use http_desync_guardian::RequestSafetyTier;
 use http_desync_guardian::request_analyzer::HttpRequestData;
 
 use super::*;
+use After::{Closed, Open};
 
 /// What becomes of the connection after the responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +17,6 @@ enum After {
     /// It is closed, and nothing more has come.
     Closed,
 }
-use After::{Closed, Open};
 
 /// The section; what the client sends; the statuses that it gets; what becomes of the connection; and of
 /// what reaches the upstream, parts that are in it, and with `!` parts that are not. Without any, nothing

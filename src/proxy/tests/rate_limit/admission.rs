@@ -2,8 +2,9 @@
 
 use std::sync::Mutex;
 
-use crate::tests::*;
 use weir_kong::{Policies, convert};
+
+use crate::tests::*;
 
 const GET: &str = "GET /p HTTP/1.1\r\nHost: a\r\n\r\n";
 

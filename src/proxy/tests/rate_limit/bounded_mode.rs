@@ -1,11 +1,11 @@
 //! Requests that wait for rights. The tests play replication and the peers.
 
 use tokio::sync::mpsc;
+use weir_core::table::{RowRef, Short};
+use weir_node::admission::WaitEnd;
 
 use crate::Announced;
 use crate::tests::*;
-use weir_core::table::{RowRef, Short};
-use weir_node::admission::WaitEnd;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 

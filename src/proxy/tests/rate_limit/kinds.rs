@@ -1,10 +1,11 @@
 //! Token buckets, concurrency limits, queues and bans on one node: headers, and every way in which an exchange can end.
 
-use crate::tests::auth::jwt::get;
-use crate::tests::*;
 use bytes::Bytes;
 use http_body_util::Empty;
 use weir_telemetry::clock::wall_clock;
+
+use crate::tests::auth::jwt::get;
+use crate::tests::*;
 
 fn start(upstream: &Upstream, keys: &str) -> Gateway {
     let rules = format!("limits: {{explain_denials: true, headers: both}}\nrules: [{{name: r, {keys}}}]\n");

@@ -4,11 +4,11 @@
 #![expect(clippy::disallowed_methods, reason = "a minute has to turn")]
 
 use tokio::sync::watch;
+use weir_core::decide::DenialReason;
 
 use crate::DenialReading;
 use crate::tests::access_log::{next, run_logged};
 use crate::tests::*;
-use weir_core::decide::DenialReason;
 
 /// Answers each request with the status and the cost that it asks for.
 async fn obliging() -> Upstream {

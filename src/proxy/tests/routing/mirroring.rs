@@ -2,10 +2,11 @@
 
 use std::sync::Mutex;
 
+use weir_telemetry::metrics::SampleValue;
+
 use crate::telemetry::metrics::registry::ProxyMetrics;
 use crate::tests::upstream::load_balancing::start;
 use crate::tests::*;
-use weir_telemetry::metrics::SampleValue;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 

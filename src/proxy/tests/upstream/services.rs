@@ -1,11 +1,11 @@
 //! Targets whose addresses somebody else says, as pods come and go.
 
 use tokio::sync::Notify;
+use weir_config::{Layer, Surroundings};
 
 use super::load_balancing::Server;
 use crate::tests::*;
 use crate::upstream::discovery::services::ServiceAddresses;
-use weir_config::{Layer, Surroundings};
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const SERVICE: &str = "service:shop/cart:80";

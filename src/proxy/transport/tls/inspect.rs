@@ -4,17 +4,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use tokio_rustls::rustls::Error as RustlsError;
+use tokio_rustls::rustls::pki_types::UnixTime;
+use weir_config::{Config, Selector, TlsConfig, UpstreamConfig};
+use weir_core::KeyPart;
+use weir_tls::{Certificate, Purpose};
+
 use super::certificate::{ServedCertificate, parse};
 use super::expiry::WARN_BEFORE;
 use super::pem::PemFile;
 use super::server::Terminator;
 use super::{TlsError, client};
 use crate::upstream::UpstreamState;
-use tokio_rustls::rustls::Error as RustlsError;
-use tokio_rustls::rustls::pki_types::UnixTime;
-use weir_config::{Config, Selector, TlsConfig, UpstreamConfig};
-use weir_core::KeyPart;
-use weir_tls::{Certificate, Purpose};
 
 /// Something about what a configuration names on this machine: a file, or an address.
 #[derive(Clone, Debug, PartialEq, Eq)]

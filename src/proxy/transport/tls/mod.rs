@@ -24,12 +24,13 @@ mod watcher;
 use std::io;
 use std::path::PathBuf;
 
+use thiserror::Error;
+use tokio_rustls::rustls;
+
 pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, speaks_http2};
 pub(crate) use client_cert::ClientCertificate;
 pub(crate) use reload_status::Renewal;
 pub(crate) use server::{Accepted, Terminator};
-use thiserror::Error;
-use tokio_rustls::rustls;
 pub(crate) use watcher::{Certificates, POLL_INTERVAL, Watch};
 pub(crate) use weir_tls::provider;
 

@@ -9,10 +9,10 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
+use weir_config::PemSource;
 use weir_tls::without_byte_order_marks;
 
 use super::TlsError;
-use weir_config::PemSource;
 
 /// Largest file: four times the bundle of all public authorities.
 const FILE_BYTES_MAX: u64 = 1 << 20;

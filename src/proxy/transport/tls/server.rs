@@ -4,11 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::certificate::{CertificatesByName, ServedCertificate};
-use super::client_cert::{ClientCertificate, client_name, header_value};
-use super::pem::{PemFile, digest};
-use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
-use crate::transport::socket::Socket;
 use arc_swap::ArcSwap;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring::Ticketer;
@@ -19,6 +14,12 @@ use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::server::{StartHandshake, TlsStream};
 use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
 use weir_tls::{ClientVerifier, explain};
+
+use super::certificate::{CertificatesByName, ServedCertificate};
+use super::client_cert::{ClientCertificate, client_name, header_value};
+use super::pem::{PemFile, digest};
+use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
+use crate::transport::socket::Socket;
 
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
 const TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];

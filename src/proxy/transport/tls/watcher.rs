@@ -8,12 +8,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use weir_config::ListenerConfig;
+
 use super::TlsError;
 use super::expiry::EndWarnings;
 use super::reload_status::Renewal;
 use super::server::Terminator;
 use crate::telemetry::metrics::{CertificateReading, ProxyMetrics};
-use weir_config::ListenerConfig;
 
 /// How often the files are read: their content is compared, so a swapped symlink of a mounted secret is seen, and
 /// no resolution of timestamps matters.

@@ -1,18 +1,20 @@
 //! The request options, response limits and response body that the HTTP/1 and HTTP/2 clients share.
 
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use h2::Reason;
+use http::Response;
+use hyper::body::{Body, Frame, SizeHint};
+
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::writer::Lines;
 use crate::protocol::http1::Limits;
 use crate::protocol::http2::{Inflow, Reply};
 use crate::upstream::client::http1;
 use crate::upstream::error::Fault;
-use bytes::Bytes;
-use h2::Reason;
-use http::Response;
-use hyper::body::{Body, Frame, SizeHint};
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
 
 /// The body of an upstream's response, by the HTTP that it comes over.
 pub(crate) enum Content {

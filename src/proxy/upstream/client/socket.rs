@@ -4,7 +4,6 @@
 //! had arrived by then (RFC 9293 §3.4). If these include none of the request, the server has not processed it, and it may be
 //! sent again whatever its method (RFC 9110 §9.2.2).
 
-use crate::transport::write_through::write_through;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -14,6 +13,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
+use crate::transport::write_through::write_through;
 
 /// A connection below HTTP and TLS.
 pub(crate) struct Wire {

@@ -1,10 +1,12 @@
 //! One address of a target, with the counters that all workers share.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+
+use weir_config::Target;
 
 use crate::upstream::discovery::address::Address;
-use weir_config::Target;
 
 /// One address of a target. The counts are of all workers.
 #[derive(Debug)]

@@ -11,13 +11,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
+use weir_config::{Balance, UpstreamConfig};
+
 use super::endpoint::Endpoint;
 use super::health::Health;
 use super::outlier_detection::{Ejection, may_eject};
 use super::snapshot::{Place, Snapshot, Standing};
 use crate::upstream::discovery::address::Address;
 use crate::upstream::load_balancer::ring_hash::Ring;
-use weir_config::{Balance, UpstreamConfig};
 
 /// Most addresses of one target that are used: as many pods as a large cluster gives one service.
 pub(crate) const ADDRESSES_MAX: usize = 5_000;

@@ -1,13 +1,15 @@
 //! All upstreams of one configuration. Unchanged upstreams keep their state across a reload.
 
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::watch;
+use weir_config::{DnsConfig, UpstreamConfig};
+
 use crate::transport::tls::TlsError;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::stats::UpstreamReading;
 use crate::upstream::discovery::services::ServiceAddresses;
-use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
-use tokio::sync::watch;
-use weir_config::{DnsConfig, UpstreamConfig};
 
 /// Most upstreams that have metrics of their own: each takes some twenty lines of a scrape.
 pub(crate) const READINGS_MAX: usize = 1000;

@@ -1,7 +1,8 @@
 //! Limits concurrent retries to a share of the requests in flight, so that retries do not multiply the load of a failing
 //! upstream (Google, "Site Reliability Engineering", ch. 22; Envoy's retry budgets). Pure.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// The retries of one upstream, over all workers.
 #[derive(Debug)]

@@ -4,12 +4,14 @@
 //! not.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering::Acquire, Ordering::Relaxed, Ordering::Release};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
+use weir_config::{UpstreamConfig, UpstreamProtocol};
 
 use super::consecutive_failures::Streak;
 use super::endpoint::Endpoint;
@@ -20,9 +22,7 @@ use super::stats::{EndpointReading, UpstreamReading};
 use super::target::TargetInfo;
 use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
-use crate::upstream::discovery::dns;
-use crate::upstream::discovery::dns::Resolution;
-use weir_config::{UpstreamConfig, UpstreamProtocol};
+use crate::upstream::discovery::dns::{self, Resolution};
 
 /// One upstream, as the node sees it.
 pub(crate) struct UpstreamState {

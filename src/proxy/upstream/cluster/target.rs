@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderValue, Method, Request, Uri, header};
 use hyper::body::Body;
-
-use crate::protocol::headers::hop_by_hop::has;
 use weir_config::request::path::below;
 use weir_config::{Target, UpstreamConfig, UpstreamProtocol};
+
+use crate::protocol::headers::hop_by_hop::has;
 
 /// A target, ready to be addressed.
 pub(crate) struct TargetInfo {
@@ -126,9 +126,9 @@ fn wants_content(method: &Method) -> bool {
 mod tests {
     use bytes::Bytes;
     use http_body_util::Empty;
+    use weir_config::Config;
 
     use super::*;
-    use weir_config::Config;
 
     fn target(url: &str) -> TargetInfo {
         let yaml = format!("node_id: a\nupstreams: [{{name: u, targets: ['{url}']}}]\n");

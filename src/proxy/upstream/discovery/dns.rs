@@ -14,14 +14,13 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, RngCore, SeedableRng};
-
-use super::address;
-use super::address::Address;
-use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
-use crate::upstream::cluster::state::UpstreamState;
 use weir_config::{DnsConfig, UpstreamConfig};
 use weir_io::resolver::{NameServers, Target, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
+
+use super::address::{self, Address};
+use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
+use crate::upstream::cluster::state::UpstreamState;
 
 /// When to look up a name next. Pure.
 #[derive(Clone, Copy, Debug)]

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use tokio::sync::watch;
+use weir_config::UpstreamConfig;
 
 use crate::upstream::cluster::state::UpstreamState;
-use weir_config::UpstreamConfig;
 
 /// The addresses of services, by the texts that name them as targets: `service:NAMESPACE/NAME:PORT`. One that is missing has
 /// none.

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use http::{HeaderMap, Uri, header};
-
-use super::ring_hash::hash_of;
 use weir_config::HashBy;
 use weir_config::request::path::{EscapedSlashes, normalize};
 use weir_core::FormText;
+
+use super::ring_hash::hash_of;
 
 /// What requests may be sorted by.
 pub(crate) struct Sorted<'r> {

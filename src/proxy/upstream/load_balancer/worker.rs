@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use tokio::net::TcpStream;
+use weir_config::{Balance, UpstreamProtocol};
 
 use super::algorithms::{RoundRobin, lesser_load};
 use super::hash_key::Sorted;
@@ -26,7 +27,6 @@ use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect;
 use crate::upstream::pool::endpoint_pool::{Pool, Reserved};
 use crate::upstream::timeouts::Timeouts;
-use weir_config::{Balance, UpstreamProtocol};
 
 /// One upstream as one worker sees it.
 pub(crate) struct Upstream {

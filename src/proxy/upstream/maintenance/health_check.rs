@@ -16,6 +16,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use thiserror::Error;
 use tokio::task::JoinSet;
+use weir_config::HealthConfig;
 
 use crate::runtime::executor::LocalExecutor;
 use crate::upstream::cluster::endpoint::Endpoint;
@@ -23,7 +24,6 @@ use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::dial;
-use weir_config::HealthConfig;
 
 /// What checks send as User-Agent, so that servers can tell them from requests.
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir-health-check");

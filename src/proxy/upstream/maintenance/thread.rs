@@ -1,19 +1,20 @@
 //! The node's thread for DNS resolution, Service endpoints, health checks and TLS reloads. Workers read its results, and
 //! never wait for it.
 
-use crate::runtime::background::BackgroundThread;
 use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use weir_io::resolver::NameServers;
+
 use super::{health_check, tls_reload};
+use crate::runtime::background::BackgroundThread;
 use crate::telemetry::metrics::ProxyMetrics;
 use crate::upstream::Upstreams;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::discovery::dns;
 use crate::upstream::discovery::services::{follow, services};
-use weir_io::resolver::NameServers;
 
 /// A running thread, which ends when this is dropped.
 pub(crate) struct Attendance {

@@ -6,6 +6,8 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use tokio::net::{TcpStream, UnixStream};
+use weir_config::Target;
+use weir_io::sockets::is_of_this_machine;
 
 use super::endpoint_pool::Ticket;
 use super::lease::Lease;
@@ -19,8 +21,6 @@ use crate::upstream::client::socket::{UpstreamStream, Wire};
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
-use weir_config::Target;
-use weir_io::sockets::is_of_this_machine;
 
 impl Ticket {
     /// Opens a connection, for as long as the configuration allows.

@@ -9,6 +9,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use weir_config::Balance;
+
 use super::lease::{Connection, Lease};
 use crate::runtime::ticks::Ticks;
 use crate::upstream::client::connection_count::Open;
@@ -20,7 +22,6 @@ use crate::upstream::client::pending_queue::Queue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{Slot, UpstreamState};
 use crate::upstream::cluster::target::{Speaks, TargetInfo};
-use weir_config::Balance;
 
 /// A connection is not used in the last second before its server would end it, or in the last half of less: a request may be
 /// on its way for so long.

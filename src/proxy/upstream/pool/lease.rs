@@ -2,6 +2,12 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
+use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use tokio::task::spawn_local;
+
 use super::pinned::Personal;
 use crate::protocol::body::Progress;
 use crate::telemetry::metrics::UpstreamFailure;
@@ -12,10 +18,6 @@ use crate::upstream::client::http2::multiplexed::Multiplexed;
 use crate::upstream::client::late_upload::LateUpload;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::pool::endpoint_pool::Pool;
-use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
-use tokio::task::spawn_local;
 
 /// A connection lent to one request. Dropping it closes the connection, unless others share it.
 pub(crate) struct Lease {

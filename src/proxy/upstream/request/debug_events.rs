@@ -2,10 +2,11 @@
 
 use std::fmt::Display;
 
+use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug};
+
 use super::retry::Journey;
 use crate::upstream::load_balancer::worker::Upstream;
 use crate::upstream::pool::endpoint_pool::Pool;
-use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug};
 
 /// Logs the endpoint of the next attempt, and whether its connection was used before.
 #[inline]

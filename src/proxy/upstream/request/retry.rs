@@ -21,6 +21,7 @@ use futures_util::future::Either;
 use http::uri::PathAndQuery;
 use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Body as _;
+use weir_config::{UpstreamConfig, UpstreamProtocol};
 
 use super::attempt::{Answer, Exchanged, Patience};
 use super::debug_events;
@@ -39,7 +40,6 @@ use crate::upstream::pool::endpoint_pool::{Pool, Reserved, Ticket};
 use crate::upstream::pool::lease::{Connection, Lease};
 use crate::upstream::pool::pinned::{Personal, asks_to_sign_in, signs_in};
 use crate::upstream::timeouts::Timeouts;
-use weir_config::{UpstreamConfig, UpstreamProtocol};
 
 /// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
 /// maximum, so that requests that failed together are not retried together.

@@ -3,7 +3,6 @@
 //! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
 //! agree, because a partially written file can be valid.
 
-use super::loader::{Loader, error, whole_file};
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::io::{self, Read as _};
@@ -11,15 +10,16 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::yaml;
-use super::yaml::BYTES_MAX;
+use tokio::sync::mpsc;
+use weir_config::ConfigError;
+use weir_telemetry::problem::ServiceProblem as Problem;
+
+use super::loader::{Loader, error, whole_file};
+use super::yaml::{self, BYTES_MAX};
 use crate::descriptors::tree::Tree;
 use crate::standalone::Update;
 use crate::standalone::environment::Files;
 use crate::standalone::state::{Standalone, off_thread};
-use tokio::sync::mpsc;
-use weir_config::ConfigError;
-use weir_telemetry::problem::ServiceProblem as Problem;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -4,13 +4,14 @@
 
 use std::fmt::Write as _;
 
-use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
-use crate::protocol::unit::Unit;
-use crate::validation::ENTRIES_MAX;
 use sha2::{Digest as _, Sha256};
 use weir_config::{ConfigError, DomainConfig, Origin};
 use weir_core::{CountBy, Limit, Rule, WindowLimit};
 use weir_telemetry::log::truncated;
+
+use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
+use crate::protocol::unit::Unit;
+use crate::validation::ENTRIES_MAX;
 
 /// Most descriptors in all domains: three of the largest Envoy Gateway policies.
 const DESCRIPTORS_MAX: usize = 1 << 20;

@@ -5,14 +5,6 @@
 use std::error::Error;
 use std::time::Duration;
 
-use super::loader::{Loader, Written, WrittenLimit, error};
-use crate::descriptors::tree::{Descriptor, Policy};
-use crate::protocol::protobuf::{BytesCodec, Struct};
-use crate::protocol::unit::Unit;
-use crate::server::tls;
-use crate::standalone::environment::Xds;
-use crate::standalone::state::{Standalone, off_thread};
-use crate::standalone::{Update, grpc_client};
 use bytes::Bytes;
 use http::uri::PathAndQuery;
 use prost::Message;
@@ -22,6 +14,15 @@ use tonic::metadata::MetadataMap;
 use weir_config::{ConfigError, Origin};
 use weir_io::connector::Connector;
 use weir_telemetry::problem::ServiceProblem as Problem;
+
+use super::loader::{Loader, Written, WrittenLimit, error};
+use crate::descriptors::tree::{Descriptor, Policy};
+use crate::protocol::protobuf::{BytesCodec, Struct};
+use crate::protocol::unit::Unit;
+use crate::server::tls;
+use crate::standalone::environment::Xds;
+use crate::standalone::state::{Standalone, off_thread};
+use crate::standalone::{Update, grpc_client};
 
 const METHOD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";

@@ -1,13 +1,14 @@
 //! The configuration file format of envoyproxy/ratelimit. Pure.
 
-use super::loader::{Loader, Written, WrittenLimit, error, whole_file};
-use crate::descriptors::tree::{Descriptor, Policy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use serde_saphyr::DuplicateKeyPolicy;
 use weir_config::ConfigError;
 use weir_config::yaml::{Bounds, Budget, serde_options};
+
+use super::loader::{Loader, Written, WrittenLimit, error, whole_file};
+use crate::descriptors::tree::{Descriptor, Policy};
 
 /// One file may take all of its directory's size.
 const BOUNDS: Bounds = Bounds {

@@ -9,6 +9,9 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use smallvec::smallvec;
+use weir_core::bounded::Blocked;
+use weir_core::decide::Charge;
+use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
@@ -16,9 +19,6 @@ use crate::cluster::network::Link;
 use crate::requests::request::{Request, WaitReport};
 use crate::world::config::WorldConfig;
 use crate::world::state::World;
-use weir_core::bounded::Blocked;
-use weir_core::decide::Charge;
-use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
 /// A switch of mode is announced so long ahead.
 const NOTICE: Duration = Duration::from_secs(5);

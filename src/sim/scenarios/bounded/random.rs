@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_core::bounded::RosterConfig;
+use weir_core::gossip::ReplicationConfig;
+use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
 use super::{Arrival, BoundedSchedule, NOTICE, Spread};
 use crate::cluster::fault::Fault;
@@ -11,9 +14,6 @@ use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
 use crate::scenarios::gossip::simulated;
 use crate::world::config::{BoundedWorld, WorldConfig};
-use weir_core::bounded::RosterConfig;
-use weir_core::gossip::ReplicationConfig;
-use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
 impl BoundedSchedule {
     /// The schedule of `seed`.

@@ -13,6 +13,8 @@ mod traffic_split;
 use std::collections::HashSet;
 use std::hash::Hash;
 
+use weir_auth::AuthConfig;
+
 use super::settings as keys;
 use super::values::{
     compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, pattern,
@@ -30,7 +32,6 @@ use crate::schema::section_reader::{Found, Section};
 use crate::sections::names::Names;
 use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
 use crate::tree::{Node, Value};
-use weir_auth::AuthConfig;
 
 /// Most matches of one route, and most conditions of a match on headers or query: what Gateway API allows.
 const MATCHES_MAX: usize = 64;

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stateright::{Model, Property};
+use weir_rules::UnixMillis;
 
 use super::super::roster::{Roster, RosterConfig};
 use super::Part;
 use crate::bounded::safety_rules::Rules;
 use crate::replica::{Generation, ReplicaId};
 use state::{Replica, State};
-use weir_rules::UnixMillis;
 
 /// A tick of the model: as long as the roster remembers the departed beyond need, so that it forgets.
 const TICK: u64 = 60 * 60 * 1000;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use weir_rules::{KeyHash, UnixMillis, Window};
+
 use super::super::super::roster::Roster;
 use super::super::super::{Membership, RosterRecord};
 use super::super::Part;
 use super::{LIMITS, Scenario, TICK};
 use crate::replica::ReplicaId;
-use weir_rules::{KeyHash, UnixMillis, Window};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+use weir_rules::{Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis, Window};
+
 use crate::bounded::{Membership, ShareTable};
 use crate::decide::{Charge, Limiter, Outcome, Waiting, Woken};
 use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
-use weir_rules::{Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis, Window};
 
 /// A minute's beginning.
 pub(crate) const START: UnixMillis = UnixMillis(1_767_614_400_000);

@@ -2,14 +2,14 @@ mod cluster;
 
 use proptest::prelude::*;
 use rand::Rng as _;
+use weir_rules::{KeyHash, Period, Window};
 
 use super::*;
 use crate::bounded::{Answer, Ask};
-use crate::gossip::codec::{Body, FRAME_VERSION_RIGHTS, Frame, Version};
-use crate::gossip::{Replication, codec};
+use crate::gossip::Replication;
+use crate::gossip::codec::{self, Body, FRAME_VERSION_RIGHTS, Frame, Version};
 use crate::replica::Generation;
 use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
-use weir_rules::{KeyHash, Period, Window};
 
 /// Offers `requests` of `hits` at random nodes among `at`, so many a millisecond.
 fn offer(cluster: &mut TestCluster<'_>, at: &[usize], (requests, a_step): (u64, u64), hits: u32) {

@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolReport};
-use weir_rules::UnixMillis;
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -11,7 +11,8 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use self::rounds::Round;
+use weir_rules::{Now, UnixMillis};
+
 use super::message::{PoolGrant, PoolReport};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
@@ -19,7 +20,7 @@ use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::window::size;
 use entry::Entry;
-use weir_rules::{Now, UnixMillis};
+use rounds::Round;
 
 /// Nodes return unused slots and tokens for this long after a request last had to wait for them. A node that has not reported
 /// for as long counts with at least an implicit lease, to which it can have returned in a partition that this node has not noticed.
@@ -34,17 +35,17 @@ pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PoolLedger {
     /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
-    pub(in crate::lease) shape: Shape,
+    pub(crate) shape: Shape,
     /// Includes the leased tokens that are not known to be spent.
-    pub(in crate::lease) balance: Balance,
+    pub(crate) balance: Balance,
     /// When the bucket is full, by the last level that was pushed at once.
-    pub(in crate::lease) pushed: UnixMillis,
+    pub(crate) pushed: UnixMillis,
     /// Sorted by node.
     entries: Vec<Entry>,
     /// The nodes with waiting requests, which are served in turn.
     queue: VecDeque<OriginIndex>,
     /// The cost of the requests that the last allocation left in the rule's queues.
-    pub(in crate::lease) queued: u64,
+    pub(crate) queued: u64,
     /// Another arbiter may have served this key recently.
     is_successor: bool,
     round: Option<Round>,

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use weir_rules::{Now, UnixMillis};
+
 use super::{PoolCluster, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
@@ -7,7 +9,6 @@ use crate::lease::bucket::balance::Shape;
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::message::PoolGrant;
 use crate::lease::pool::state::{Pool, Sharing};
-use weir_rules::{Now, UnixMillis};
 
 const HOLDER: OriginIndex = OriginIndex(1);
 /// The holder lags. With more nodes than tokens, it has no implicit lease.

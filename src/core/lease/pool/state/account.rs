@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::{Pool, Sharing, Urgency};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
 use crate::lease::window::size;
-use weir_rules::UnixMillis;
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);

@@ -8,12 +8,13 @@ mod account;
 use std::task::Waker;
 use std::time::Duration;
 
-use self::account::Account;
+use weir_rules::UnixMillis;
+
 use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
 use crate::lease::bucket::balance::{Balance, Shape};
 use crate::lease::window::size;
-use weir_rules::UnixMillis;
+use account::Account;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
 /// may have returned tokens. Reports that no decision depends on are repeated no sooner.
@@ -65,19 +66,19 @@ pub(crate) enum Urgency {
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
-    pub(in crate::lease) shape: Shape,
+    pub(crate) shape: Shape,
     /// The costs of its requests are known only with their responses, so many holds are refunded.
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
     used: i64,
     /// The part of the final costs that no arbiter still has to learn of.
-    pub(in crate::lease) charged: i64,
-    pub(in crate::lease) refunds: Refunds,
-    pub(in crate::lease) spent_at: UnixMillis,
+    pub(crate) charged: i64,
+    pub(crate) refunds: Refunds,
+    pub(crate) spent_at: UnixMillis,
     /// With peers, an estimate: the arbiter's last word or the register, less the tokens taken here since.
-    pub(in crate::lease) balance: Balance,
+    pub(crate) balance: Balance,
     /// This node decides alone, and `balance` has the level.
-    pub(in crate::lease) is_owner: bool,
+    pub(crate) is_owner: bool,
     /// The slots in use on other nodes, by the arbiter's last word.
     others: u64,
     answered_at: Option<UnixMillis>,
@@ -101,7 +102,7 @@ impl Pool {
         self.resize(shape);
     }
 
-    pub(in crate::lease) fn queued_cost(&self) -> u64 {
+    pub(crate) fn queued_cost(&self) -> u64 {
         self.waiters.cost() * u64::from(self.waiters.queued() > 0)
     }
 
@@ -138,13 +139,13 @@ impl Pool {
     }
 
     /// Returns whether the level of the bucket is recent enough to deny by.
-    pub(in crate::lease) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(crate) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
         let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < ANSWER_LASTS + sharing.round_trip;
         !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
     }
 
     /// Returns the final costs of this node.
-    pub(in crate::lease) fn spent(&self) -> i64 {
+    pub(crate) fn spent(&self) -> i64 {
         self.used.wrapping_sub(self.refunds.pending.cast_signed())
     }
 

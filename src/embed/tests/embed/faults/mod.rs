@@ -11,8 +11,8 @@ use cluster_tests::host::ports;
 use cluster_tests::{DEADLINE, Wire, wait_until};
 use futures_util::future::join_all;
 
-use self::entry_points::{Entry, Member, Spec};
 use crate::generate_key;
+use entry_points::{Entry, Member, Spec};
 
 /// Each row names a fault, which is a function below, and the problem code or its prefix that the returned node must report.
 macro_rules! faults {

@@ -120,11 +120,11 @@ fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use weir_core::decide::headers::FieldSink as _;
 
     use super::*;
     use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
     use crate::protocol::headers::writer::Fields;
-    use weir_core::decide::headers::FieldSink as _;
 
     #[test]
     fn a_head_is_taken_once_it_has_ended_and_what_follows_stays() {

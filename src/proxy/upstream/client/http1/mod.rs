@@ -14,7 +14,6 @@ mod head;
 mod shared_io;
 mod upload;
 
-use crate::transport::write_through::write_through;
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -34,6 +33,7 @@ use super::socket::UpstreamStream;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::writer::Lines;
 use crate::protocol::http2::Reply;
+use crate::transport::write_through::write_through;
 use crate::upstream::error::Fault;
 use shared_io::Wires;
 use upload::Upload;

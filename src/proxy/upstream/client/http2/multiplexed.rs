@@ -2,18 +2,20 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
+use std::cell::Cell;
+use std::future::Future;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use http::Request;
+
 use crate::protocol::body::RequestBody;
 use crate::protocol::http2::Reply;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::Silence;
 use crate::upstream::client::message::Sent;
 use crate::upstream::client::pending_queue::Queue;
-use http::Request;
-use std::cell::Cell;
-use std::future::Future;
-use std::rc::Rc;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 /// Most requests that share one HTTP/2 connection, if the server allows as many: the least that RFC 9113 §6.5.2
 /// recommends. More would share one window, and one processor of the server.

@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use super::*;
 use weir_config::Config;
+
+use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
