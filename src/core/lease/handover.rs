@@ -6,6 +6,7 @@
 use weir_rules::Now;
 
 use super::peers::stall::{GossipStatus, Reaction};
+use crate::counters::Counters;
 use crate::gossip::codec::Condition;
 use crate::gossip::rows::context::Known;
 use crate::gossip::rows::origin::OWN;

@@ -41,6 +41,7 @@ use super::send::outbox::{Outbox, Transmit};
 use super::snapshot::Restored;
 use super::status::{Parts, ReplicationStats};
 use crate::bounded::transfer::Transfers;
+use crate::counters::Counters;
 use crate::lease::peers::stall::GossipStatus;
 use crate::lease::{Leases, Support};
 use crate::membership::View;
